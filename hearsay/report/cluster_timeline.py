@@ -11,7 +11,7 @@ from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import replace
 from itertools import pairwise
 from operator import attrgetter, itemgetter
-from typing import Final, TypeVar
+from typing import Final, NamedTuple, TypeVar
 
 from hearsay.checker.raft.timeline import (
     FOLLOWER,
@@ -40,6 +40,13 @@ T = TypeVar("T")
 _AT: Final = attrgetter("at")
 
 
+class _Incarnation(NamedTuple):
+    """One process of a node; ``end`` is ``None`` if it ran until the end of the run."""
+
+    start_ns: int
+    end: ProcessExit | None
+
+
 def build_timeline(
     nodes: Sequence[str],
     traced: ClusterTimeline,
@@ -52,47 +59,36 @@ def build_timeline(
     """Return ``traced`` with a row for each of ``nodes``, completed from the other records."""
     deaths = [event for event in events if isinstance(event, NodeDied)]
     statuses = [poll for poll in polls if isinstance(poll, StatusPoll)]
-    leader_changes = [each for each in observations if isinstance(each, Leading)]
+    leader_changes = [change for change in observations if isinstance(change, Leading)]
+
     boots = list[Boot]()
     ends = list[ProcessExit]()
     leaderships = list(traced.leaderships)
     roles, terms, commits = dict(traced.roles), dict(traced.terms), dict(traced.commit_points)
     for node in dict.fromkeys([*nodes, *traced.terms]):
-        booted = [boot for boot in traced.boots if boot.node == node]
-        ended = [end for end in traced.ends if end.node == node]
-        kills = [fault for fault in faults if _kills(fault, node)]
-        died = [
-            ProcessExit(node=node, at=d.time, reason=d.status) for d in deaths if d.node == node
-        ]
-        incarnations = list(_observed_incarnations(node, observations, kills, [*ended, *died]))
-        if not incarnations and not booted:
-            incarnations = list(_journaled_incarnations(node, kills, died))
-        starts = [start for start, _ in incarnations]
-        boots += [
-            Boot(node=node, at=at, incarnation=number, term=NO_TERM)
-            for number, at in enumerate(starts, start=1)
-        ] or booted
-        ends += [end for _, end in incarnations if end] if incarnations else ended
+        incarnations = _incarnations(node, traced, observations, faults, deaths)
+        starts = [incarnation.start_ns for incarnation in incarnations]
+        if incarnations:
+            boots += (
+                Boot(node=node, at=at, incarnation=number, term=NO_TERM)
+                for number, at in enumerate(starts, start=1)
+            )
+            ends += (end for _, end in incarnations if end)
+        else:  # The trace is the best record of this node's starts and ends.
+            boots += (boot for boot in traced.boots if boot.node == node)
+            ends += (end for end in traced.ends if end.node == node)
 
-        polled = [(poll.answered, poll.status) for poll in statuses if poll.node == node]
-        terms[node] = _longer_series(terms.get(node, ()), ((at, it.term) for at, it in polled))
-        commits[node] = _longer_series(
-            commits.get(node, ()), ((at, it.commit_index) for at, it in polled)
-        )
-        role_changes: list[tuple[int, str]] = [(at, it.role) for at, it in polled if it.role]
-        if traced.leaderships or not (role_changes or leader_changes):
-            role_changes = [(boot.at, FOLLOWER) for boot in booted]
-            role_changes += [(role.at, role.value) for role in roles.get(node, ())]
-        elif not role_changes:
-            starts = []  # ``Replicated.leader`` is recorded only when its answer changes.
-            role_changes = [
-                (it.time, LEADER if it.node == node else NO_ROLE) for it in leader_changes
-            ]
-        roles[node] = _change_points(
-            sorted([(at, NO_ROLE) for at in starts] + role_changes, key=itemgetter(0))
-        )
+        own_polls = [poll for poll in statuses if poll.node == node]
+        polled_terms = ((poll.answered, poll.status.term) for poll in own_polls)
+        terms[node] = _longer_series(terms.get(node, ()), polled_terms)
+        polled_commits = ((poll.answered, poll.status.commit_index) for poll in own_polls)
+        commits[node] = _longer_series(commits.get(node, ()), polled_commits)
+
+        role_changes = _role_changes(node, traced, starts, own_polls, leader_changes)
+        roles[node] = _change_points(sorted(role_changes, key=itemgetter(0)))
         if not traced.leaderships:
             leaderships += _leaderships(node, roles[node])
+
     return replace(
         traced,
         leaderships=tuple(sorted(leaderships, key=attrgetter("since_ns"))),
@@ -102,6 +98,29 @@ def build_timeline(
         terms=terms,
         commit_points=commits,
     )
+
+
+def _incarnations(
+    node: str,
+    traced: ClusterTimeline,
+    observations: Sequence[Observation],
+    faults: Sequence[FaultWindow],
+    deaths: Sequence[NodeDied],
+) -> list[_Incarnation]:
+    """Return the processes of ``node``; none if its trace is the best record of them."""
+    kills = [fault for fault in faults if _kills(fault, node)]
+    ended = [end for end in traced.ends if end.node == node]
+    died = [
+        ProcessExit(node=node, at=death.time, reason=death.status)
+        for death in deaths
+        if death.node == node
+    ]
+
+    if observed := list(_observed_incarnations(node, observations, kills, [*ended, *died])):
+        return observed
+    if any(boot.node == node for boot in traced.boots):
+        return []
+    return list(_journaled_incarnations(node, kills, died))
 
 
 def _kills(fault: FaultWindow, node: str) -> bool:
@@ -116,40 +135,71 @@ def _observed_incarnations(
     observations: Iterable[Observation],
     kills: Sequence[FaultWindow],
     died: list[ProcessExit],
-) -> Iterator[tuple[int, ProcessExit | None]]:
+) -> Iterator[_Incarnation]:
     """Yield the start and the end of each process; ``died`` and ``kills`` say why it ended."""
-    times = [it.time for it in observations if isinstance(it, Up | Down) and it.node == node]
+    times = [
+        change.time
+        for change in observations
+        if isinstance(change, Up | Down) and change.node == node
+    ]
+    # Starts and ends alternate, so ``times`` is [start, end, restart, end, ...].
     for index in range(0, len(times), 2):
-        start = times[index]
-        end = times[index + 1] if index + 1 < len(times) else FOREVER
-        restart = times[index + 2] if index + 2 < len(times) else FOREVER
+        start, end, restart, *_ = (*times[index : index + 3], FOREVER, FOREVER)
+        if end == FOREVER:
+            yield _Incarnation(start, None)
+            continue
+
         reasons = [death.reason for death in died if death.reason and start <= death.at < restart]
         reasons += [fault.kind for fault in kills if end <= fault.ended and fault.began < restart]
         reason = reasons[0] if reasons else "its process ended"
-        yield start, None if end == FOREVER else ProcessExit(node=node, at=end, reason=reason)
+        yield _Incarnation(start, ProcessExit(node=node, at=end, reason=reason))
 
 
 def _journaled_incarnations(
     node: str, kills: Sequence[FaultWindow], died: list[ProcessExit]
-) -> Iterator[tuple[int, ProcessExit | None]]:
+) -> Iterator[_Incarnation]:
     """Yield the start and the end of each process, roughly: a fault lasts until its node is up."""
     start = 0
     killed = [ProcessExit(node=node, at=fault.confirmed, reason=fault.kind) for fault in kills]
     for end in sorted([*killed, *died], key=_AT):
         if end.at >= start:
-            yield start, end
+            yield _Incarnation(start, end)
             start = min((fault.ended for fault in kills if fault.ended > end.at), default=FOREVER)
     if start != FOREVER:
-        yield start, None
+        yield _Incarnation(start, None)
 
 
 def _longer_series(
     traced: tuple[Point[int], ...], polled: Iterable[tuple[int, int | None]]
 ) -> tuple[Point[int], ...]:
     """Return the series that has more changes; numbers too large for JavaScript are left out."""
-    return max(
-        traced, _change_points((at, n) for at, n in polled if n is not None and n < 2**52), key=len
-    )
+    usable = ((at, number) for at, number in polled if number is not None and number < 2**52)
+    return max(traced, _change_points(usable), key=len)
+
+
+def _role_changes(
+    node: str,
+    traced: ClusterTimeline,
+    starts: Sequence[int],
+    polls: Sequence[StatusPoll],
+    leader_changes: Sequence[Leading],
+) -> list[tuple[int, str]]:
+    """Return pairs of a time and a role of ``node``, from the best record that has them."""
+    restarts = [(at, NO_ROLE) for at in starts]
+    if not traced.leaderships:
+        if polled := [(poll.answered, poll.status.role) for poll in polls if poll.status.role]:
+            return [*restarts, *polled]
+        if leader_changes:
+            # ``Replicated.leader`` is recorded only when its answer changes, so a role that a
+            # restart had reset would never be set again.
+            return [
+                (change.time, LEADER if change.node == node else NO_ROLE)
+                for change in leader_changes
+            ]
+
+    booted = [(boot.at, FOLLOWER) for boot in traced.boots if boot.node == node]
+    changed = [(role.at, role.value) for role in traced.roles.get(node, ())]
+    return [*restarts, *booted, *changed]
 
 
 def _change_points(values: Iterable[tuple[int, T]]) -> tuple[Point[T], ...]:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
+from itertools import chain
 
 from hearsay.analysis.diagnosis.messages import NO_MESSAGES, Messages
 from hearsay.checker.metrics.metrics import Metric
@@ -85,14 +86,16 @@ def span_of(anomaly: Anomaly, history: History) -> AnomalySpan | None:
     """Return when ``anomaly`` happened; ``None`` if no node event or operation dates it."""
     if anomaly.span is not None:
         return anomaly.span
-    op_indexes = frozenset(
-        {*anomaly.evidence, *([] if anomaly.culprit is None else [anomaly.culprit])}
-    )
-    ops = [history.op(index) for index in sorted(op_indexes) if index < len(history.ops)]
-    completions = [op.completed for op in ops if op.completed != FOREVER]
     at = visible_at(anomaly, history)
     if at is None:
         return None
+
+    op_indexes = set(anomaly.evidence)
+    if anomaly.culprit is not None:
+        op_indexes.add(anomaly.culprit)
+    ops = [history.op(index) for index in sorted(op_indexes) if index < len(history.ops)]
+    completions = [op.completed for op in ops if op.completed != FOREVER]
+
     since = at if anomaly.since is None else anomaly.since
     began = min([at, since, *(op.invoked for op in ops)])
     return AnomalySpan(
@@ -109,11 +112,12 @@ def keys_in(call: Call) -> tuple[str, ...]:
 
 def failing_keys(anomaly: Anomaly, history: History) -> list[str]:
     """Return the keys of an anomaly's cycle, else those that all its operations share, else all."""
-    touched = [keys_in(history.op(it).call) for it in anomaly.evidence if it < len(history.ops)]
-    keys = list(dict.fromkeys(key for op_keys in touched for key in op_keys))
+    ops = (history.op(index) for index in anomaly.evidence if index < len(history.ops))
+    keys_by_op = [keys_in(op.call) for op in ops]
+    keys = list(dict.fromkeys(chain.from_iterable(keys_by_op)))
+
     on_edges = {edge.key for edge in anomaly.cycle}
-    return (
-        [key for key in keys if key and describe_key(key) in on_edges]
-        or [key for key in keys if all(key in op_keys for op_keys in touched)]
-        or keys
-    )
+    if in_cycle := [key for key in keys if key and describe_key(key) in on_edges]:
+        return in_cycle
+    shared = [key for key in keys if all(key in op_keys for op_keys in keys_by_op)]
+    return shared or keys

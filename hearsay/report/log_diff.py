@@ -41,31 +41,33 @@ class LogRow(Struct, frozen=True, kw_only=True):
 
 def log_diff_rows(logs: LogDiff) -> Iterator[LogRow]:
     """Yield a row for each index that either excerpt has, and mark the first difference."""
-    left, right = ({e.index: e for e in log.entries} for log in (logs.left, logs.right))
+    left = {entry.index: entry for entry in logs.left.entries}
+    right = {entry.index: entry for entry in logs.right.entries}
     before = None
     for index in sorted({*left, *right, logs.differs_at}):
         if before is not None and index > before + 1:
             yield LogRow(index="...")
         before = index
-        one = left.get(index)
-        other = right.get(index)
+
+        left_entry, right_entry = left.get(index), right.get(index)
         is_marked = index == logs.differs_at
         yield LogRow(
             index=str(index),
-            left=_cell(one, other, is_marked=is_marked),
-            right=_cell(other, one, is_marked=is_marked),
-            remark="first difference" if is_marked else _compare(one, other),
+            left=_cell(left_entry, right_entry, is_marked=is_marked),
+            right=_cell(right_entry, left_entry, is_marked=is_marked),
+            remark="first difference" if is_marked else _compare(left_entry, right_entry),
             is_marked=is_marked,
         )
 
 
 def log_diff_lines(logs: LogDiff) -> list[str]:
     """Return both logs as the lines of a table, with a head."""
-    table = [("index", logs.left.label, logs.right.label, "")] + [
-        (row.index, str(row.left), str(row.right), f"{'<- ' if row.is_marked else ''}{row.remark}")
-        for row in log_diff_rows(logs)
-    ]
-    widths = [max(len(row[column]) for row in table) for column in range(3)]
+    table = [("index", logs.left.label, logs.right.label, "")]
+    for row in log_diff_rows(logs):
+        remark = f"<- {row.remark}" if row.is_marked else row.remark
+        table.append((row.index, str(row.left), str(row.right), remark))
+
+    widths = [max(len(cells[column]) for cells in table) for column in range(3)]
     return [
         f"{index:>{widths[0]}}  {left:{widths[1]}} | {right:{widths[2]}}  {remark}".rstrip()
         for index, left, right, remark in table
@@ -91,7 +93,7 @@ def _cut(text: str, other: str, length: int) -> str:
     return f"{'…' if start else ''}{text[start:end]}{'…' if end < len(text) else ''}"
 
 
-def _compare(one: ExcerptEntry | None, other: ExcerptEntry | None) -> str:
-    if one is None or other is None:
+def _compare(left: ExcerptEntry | None, right: ExcerptEntry | None) -> str:
+    if left is None or right is None:
         return ""
-    return "same" if (one.term, one.digest) == (other.term, other.digest) else "different"
+    return "same" if (left.term, left.digest) == (right.term, right.digest) else "different"

@@ -124,7 +124,9 @@ class Result:
         Raises:
             BadInput: The history was not checked as one of transactions.
         """
-        checker = next((it for it in self._checkers if isinstance(it, TransactionChecker)), None)
+        checker = next(
+            (checker for checker in self._checkers if isinstance(checker, TransactionChecker)), None
+        )
         if checker is None:
             raise BadInput(
                 "only transactions have a dependency graph; use a workload such as list-append"

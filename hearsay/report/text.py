@@ -46,6 +46,7 @@ _DETAILS_MAX: Final = 12
 _PROOF_MAX: Final = 40
 _EVIDENCE_MAX: Final = 12
 _EVIDENCE_FIRST: Final = 2
+"""A proof that is cut still shows this many of its first operations."""
 _WIDTH_MAX: Final = 240
 _LINE_CHARS_MAX: Final = 1_000
 """No sentence of ours is this long, but a value in it or a line of a log may be."""
@@ -105,6 +106,7 @@ def failure_lines(
     if isinstance(overall, Inconclusive):
         # After an error in the user's code, whatever the other checks miss is only a consequence.
         return [] if is_user_error(overall) else list(explanation_lines(verdicts, history))
+
     failure = failure_of(overall)
     lines = list(_proof_lines(failure.headline, history, _SUMMARY_LINES))
     is_truncated = lines != list(_proof_lines(failure.headline, history, _PROOF_MAX))
@@ -114,10 +116,12 @@ def failure_lines(
     lines += _cause_lines(
         failure.broken, failure.diagnosis, failure.cause.candidates, failure.headline.hint
     )
+
     others = filter(None, (*map(headline_of, failure.told_in_full), failure.folded))
     lines += (_elide_middle(f"  Also: {printable(as_sentence(text))}") for text in others)
     if failure.others and failure.headline.has_legend and overall.note:
         lines.append(f"  In all, {printable(overall.note)}.")  # Others may break weaker levels.
+
     is_abridged = failure.diagnosis != diagnosis_of(failure.headline)
     if explain and (overall.anomalies[1:] or is_truncated or is_abridged):
         lines.append(f"more    {explain}")
@@ -192,15 +196,18 @@ def explanation_lines(verdicts: Mapping[str, Verdict], history: History) -> Iter
 
 def omission_lines(verdicts: Mapping[str, Verdict]) -> Iterator[str]:
     """Yield what was allowed or left out, and which invariants held, if the verdict is valid."""
-    if isinstance(overall := combine(verdicts.values()), Valid):
-        seen = overall.observed
-        yield from (f"  {line}" for line in (seen.allowed_text, seen.left_out_text) if line)
-        for verdict in verdicts.values():
-            if isinstance(verdict, Valid) and verdict.scope:
-                if len(verdicts) == 1:
-                    yield from (f"  {line}" for line in describe_scope(verdict))
-                else:  # The lists would bury the workload's verdict.
-                    yield f"  {_count_invariants(verdict.scope)}."
+    overall = combine(verdicts.values())
+    if not isinstance(overall, Valid):
+        return
+
+    seen = overall.observed
+    yield from (f"  {line}" for line in (seen.allowed_text, seen.left_out_text) if line)
+    for verdict in verdicts.values():
+        if isinstance(verdict, Valid) and verdict.scope:
+            if len(verdicts) == 1:
+                yield from (f"  {line}" for line in describe_scope(verdict))
+            else:  # The lists would bury the workload's verdict.
+                yield f"  {_count_invariants(verdict.scope)}."
 
 
 def _count_invariants(scope: InvariantScope) -> str:
@@ -254,14 +261,20 @@ def _excerpt(details: Sequence[str], shown_max: int) -> Iterator[str]:
     if len(details) <= shown_max + 1:
         yield from details
         return
+
     half = shown_max // 2
     fatal = fatal_line(details, fall_back_to_last=False)
     indexes = range(len(details))
     kept = {*indexes[:half], *indexes[-half:]}
-    kept.update([position for position in indexes if fatal and fatal in details[position]][-1:])
+    if fatal:
+        kept.update([position for position in indexes if fatal in details[position]][-1:])
+
     for is_kept, group in groupby(indexes, kept.__contains__):
         lines = [details[position] for position in group]
-        yield from lines if is_kept or len(lines) == 1 else [f"... {len(lines)} lines left out ..."]
+        if is_kept or len(lines) == 1:
+            yield from lines
+        else:
+            yield f"... {len(lines)} lines left out ..."
 
 
 def _evidence_lines(

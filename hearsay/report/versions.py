@@ -12,7 +12,7 @@ from hearsay.nemesis.faults.upgrade import Downgrade, Upgrade
 from hearsay.options.options import RunOptions
 from hearsay.planning.faults import node_names
 
-_DIRECTIONS: Final = {it.__struct_config__.tag: it.direction for it in (Upgrade, Downgrade)}
+_DIRECTIONS: Final = {kind.__struct_config__.tag: kind.direction for kind in (Upgrade, Downgrade)}
 
 
 def version_lines(options: RunOptions, events: Iterable[Event]) -> list[str]:

@@ -13,7 +13,7 @@ from __future__ import annotations
 
 import re
 from collections.abc import Iterator
-from typing import Final
+from typing import Final, NamedTuple
 
 from rich.cells import cell_len
 
@@ -37,6 +37,21 @@ _LABEL: Final = re.compile(r".*\S  +")
 _CONTINUATION: Final = " \\"
 
 
+class _Token(NamedTuple):
+    """A part of a line that stays whole: ``line[start:end]``.
+
+    Attributes:
+        needed: The columns that must be left in a row for it to go there.  The first word of a long
+            command needs those of the whole command, and an option also those of a backslash.
+        row_ending: What is added to a row that is broken before it.
+    """
+
+    start: int
+    end: int
+    needed: int
+    row_ending: str = ""
+
+
 def wrap(line: str, width: int, indent: int | None = None) -> list[str]:
     """Return the rows of ``line``; only a row with a single word or path is wider than ``width``.
 
@@ -44,39 +59,44 @@ def wrap(line: str, width: int, indent: int | None = None) -> list[str]:
     """
     if cell_len(line) <= width:
         return [line]
+
     label = _LABEL.match(line[: width // 2])
     if indent is None:
-        indent = label.end() if label else min(len(line) - len(line.lstrip()) + 2, width // 2)
+        own_indent = len(line) - len(line.lstrip())
+        indent = label.end() if label else min(own_indent + 2, width // 2)
+
     rows = [""]
     consumed = 0
-    for start, end, needed, suffix in _tokens(line, width - indent):
-        gap, token = line[consumed:start], line[start:end]
-        follows_label = not consumed or (label is not None and start == label.end())
+    for start, end, needed, row_ending in _tokens(line, width - indent):
+        gap, text = line[consumed:start], line[start:end]
+        is_first = consumed == 0
         fits = cell_len(rows[-1] + gap) + needed <= width
         # A label stays with a command, and with what is too long for any row.
-        stays_with_label = needed != cell_len(token) or needed > width
-        if fits or not consumed or (follows_label and stays_with_label):
-            rows[-1] += gap + token
+        follows_label = label is not None and start == label.end()
+        stays_with_label = needed != cell_len(text) or needed > width
+        if is_first or fits or (follows_label and stays_with_label):
+            rows[-1] += gap + text
         else:
-            rows[-1] += suffix
-            spare = width - cell_len(token)
-            rows.append(" " * (spare if 0 <= spare < indent and not suffix else indent) + token)
+            rows[-1] += row_ending
+            # A long word or path gets a smaller indent, if it then fits.
+            indent_max = width - cell_len(text)
+            needs_less = 0 <= indent_max < indent and not row_ending
+            rows.append(" " * (indent_max if needs_less else indent) + text)
         consumed = end
     return rows
 
 
-def _tokens(line: str, width: int) -> Iterator[tuple[int, int, int, str]]:
-    """Yield the parts of ``line`` that stay whole, if a row has ``width`` columns.
-
-    Each is its start, its end, the columns that it needs, and the ending of a row broken before it.
-    """
+def _tokens(line: str, width: int) -> Iterator[_Token]:
+    """Yield the parts of ``line`` that stay whole, if a row has ``width`` columns."""
     for unit in _UNBREAKABLE.finditer(line):
         size = cell_len(unit[0])
         if not unit["command"] or size <= width:
-            yield *unit.span(), size, ""
+            yield _Token(*unit.span(), needed=size)
             continue
+
         first, *options = _OPTIONS.finditer(line, *unit.span())
-        yield *first.span(), size, ""  # It begins a row of its own.
+        yield _Token(*first.span(), needed=size)  # It begins a row of its own.
         for option in options:
             reserve = len(_CONTINUATION) if option.end() < unit.end() else 0
-            yield *option.span(), cell_len(option[0]) + reserve, _CONTINUATION
+            needed = cell_len(option[0]) + reserve
+            yield _Token(*option.span(), needed=needed, row_ending=_CONTINUATION)

@@ -44,6 +44,7 @@ These are the moments of violations or, in a run without violations, of faults.
 """
 
 _STALL_LINES: Final = 4
+"""A stall quotes this many log lines from its beginning, and as many from its end."""
 
 _READ_ONLY_ERRNOS: Final = (errno.EROFS, errno.EACCES, errno.EPERM)
 """The errors raised by writing to a read-only store."""
@@ -125,7 +126,7 @@ def _with_logs_of_stalls(run: RunDirectory, analysis: Analysis) -> Analysis:
     def with_logs(stall: Anomaly) -> Anomaly:
         lines = logs.lines((stall.since or 0) - SECOND // 2, (stall.at or 0) + SECOND // 2)
         del lines[_STALL_LINES:-_STALL_LINES]
-        formatted = (f"{format_seconds(it.at)} {it.who}: {it.text}" for it in lines)
+        formatted = (f"{format_seconds(line.at)} {line.who}: {line.text}" for line in lines)
         return replace(stall, details=(*stall.details, *formatted))
 
     verdict = replace(verdict, anomalies=tuple(map(with_logs, verdict.anomalies)))
@@ -138,7 +139,8 @@ def _with_diagnoses(analysis: Analysis) -> Analysis:
     diagnose = partial(call_inspector, analysis.inspector.diagnose, returns=Diagnosis)
     leading = failure_of(overall).leading
     verdicts = {
-        name: add_diagnoses(one, diagnose, leading) for name, one in analysis.verdicts.items()
+        name: add_diagnoses(verdict, diagnose, leading)
+        for name, verdict in analysis.verdicts.items()
     }
     return replace(analysis, verdicts=verdicts)
 
@@ -162,11 +164,15 @@ def _render_page(
         polls=read_polls(run.polls) if run.polls.exists() else (),
         observations=observations,
     )
+
+    # The page has only the lines of the logs that are near a violation, a fault or this interval.
     logs = NodeLogs(run.logs(), observations, record.clock_origin_ns)
     fault_times = [at for fault in history.faults for at in (fault.began, fault.ended)]
     fault_times += [event.time for event in events if isinstance(event, NodeDied)]
     bisection, bisection_narrative = _bisection(run, analysis)
-    interval_ns = (bisection and bisection.interval_ns()) or ()
+    interval_ns = bisection.interval_ns() if bisection else None
+    excerpt = logs.around(_violation_times_ns(analysis), fault_times or [0], interval_ns or ())
+
     return render(
         ReportData(
             run_name=f"{run.path.parent.name}/{run.path.name}",
@@ -176,7 +182,7 @@ def _render_page(
             checks=analysis.verdicts,
             history=history,
             cluster=timeline,
-            logs=logs.around(_violation_times_ns(analysis), fault_times or [0], interval_ns),
+            logs=excerpt,
             narrative=_narrative(run, analysis, messages),
             bisection=bisection,
             bisection_narrative=bisection_narrative,
@@ -215,8 +221,10 @@ def _bisection(run: RunDirectory, analysis: Analysis) -> tuple[Bisection | None,
         bisection = read_json(run.bisection, Bisection)
         if (interval_ns := bisection.interval_ns()) is None:
             return bisection, None
-        found = {str(name): it for name, it in by_signature(analysis.verdicts).items()}
-        proof = {op for it in found.get(bisection.anomaly, ()) for op in it.evidence}
+        found = {
+            str(name): anomalies for name, anomalies in by_signature(analysis.verdicts).items()
+        }
+        proof = {op for anomaly in found.get(bisection.anomaly, ()) for op in anomaly.evidence}
         return bisection, narrative_between(run, *interval_ns, proof)
     except (BadInput, HistoryError) as error:
         raise ReportError(str(error)) from error
@@ -239,12 +247,13 @@ def messages_of(analysis: Analysis) -> Messages:
 def _violation_times_ns(analysis: Analysis) -> list[int]:
     """Return the first few moments at which violations showed, or else began."""
     verdict = analysis.verdict
-    found = (
-        (*failure_of(verdict).leading, *verdict.anomalies) if isinstance(verdict, Invalid) else ()
-    )
+    if not isinstance(verdict, Invalid):
+        return []
+
+    found = (*failure_of(verdict).leading, *verdict.anomalies)
     spans = [span_of(anomaly, analysis.history) for anomaly in found]
     known = [span for span in spans if span is not None]
-    times_ns = dict.fromkeys([*(each.at_ns for each in known), *(each.began_ns for each in known)])
+    times_ns = dict.fromkeys([*(span.at_ns for span in known), *(span.began_ns for span in known)])
     return list(times_ns)[:FOCUS_TIMES_MAX]
 
 

@@ -35,8 +35,8 @@ def dot(history: History, anomalies: Sequence[Anomaly]) -> Iterator[str]:
         yield f"  subgraph cluster_{number} {{"
         title = "\n".join(wrap(f"{anomaly.kind}: {anomaly.explanation}", TITLE_WIDTH))
         yield f"    label={_quoted(title)};"
-        lines = (_cycle_lines if anomaly.cycle else _realtime_lines)(number, anomaly, history)
-        yield from (f"    {line}" for line in lines)
+        draw = _cycle_lines if anomaly.cycle else _realtime_lines
+        yield from (f"    {line}" for line in draw(number, anomaly, history))
         yield "  }"
     yield "}"
 

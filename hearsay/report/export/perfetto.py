@@ -2,6 +2,8 @@
 
 The format is Google's "Trace Event Format" (JSON). Operations, faults and roles are shown as bars,
 terms and log positions as counters, and all other node events as marks at one instant.
+The field "ph" (phase) of an event says which it is: "X" a bar, "C" a counter, "i" a mark, and "M"
+the name or position of a group of tracks.
 """
 
 from __future__ import annotations
@@ -9,7 +11,7 @@ from __future__ import annotations
 import heapq
 import json
 from collections.abc import Iterator, Mapping, Sequence
-from typing import Final, TypeAlias
+from typing import Final, NamedTuple, TypeAlias
 
 from hearsay.histories.calls.call import Failed, Indeterminate, Ok, key_of
 from hearsay.histories.cluster.trace import (
@@ -38,7 +40,13 @@ CLIENTS_PID: Final = 1
 FAULTS_PID: Final = 2
 FIRST_NODE_PID: Final = 3
 _THREADS_MAX: Final = 1_000_000
+"""Each process gets a range of this many thread numbers; see ``_base_event``."""
 _COLOURS: Final = {Ok: "good", Failed: "grey", Indeterminate: "bad"}
+
+
+class _Role(NamedTuple):
+    name: str
+    since_ns: int
 
 
 def perfetto(history: History, traces: Mapping[str, Sequence[NodeEvent]]) -> Iterator[str]:
@@ -64,6 +72,7 @@ def _events(
         *(events[-1].at for events in traces.values() if events),
     )
     end_ns = max((0, *times_ns))
+
     names = {CLIENTS_PID: "clients", FAULTS_PID: "faults"}
     nodes = sorted(traces, key=natural_key)
     names |= dict(enumerate(nodes, FIRST_NODE_PID))
@@ -71,6 +80,7 @@ def _events(
         yield {"ph": "M", "name": "process_name", "pid": pid, "tid": 0, "args": {"name": name}}
         order: dict[str, Json] = {"sort_index": pid}
         yield {"ph": "M", "name": "process_sort_index", "pid": pid, "tid": 0, "args": order}
+
     yield from _operations(history.ops, end_ns)
     yield from _faults(history.faults)
     for number, node in enumerate(nodes):
@@ -85,8 +95,9 @@ def _operations(ops: Sequence[Op], end_ns: int) -> Iterator[dict[str, Json]]:
             "process": op.process,
             "key": key_of(op.call),
             "answer": describe_outcome(op.call, op.outcome),
-            **({"node": op.node} if op.node else {}),
         }
+        if op.node:
+            args["node"] = op.node
         colour = _COLOURS[type(op.outcome)]
         yield _slice((CLIENTS_PID, lane), describe_call(op.call), interval, args, colour)
 
@@ -104,7 +115,7 @@ def _lanes(intervals: Sequence[tuple[int, int]]) -> Iterator[int]:
 
     ``intervals`` must be sorted by their start.
     """
-    busy: list[tuple[int, int]] = []
+    busy: list[tuple[int, int]] = []  # A heap of (the time at which it becomes free, lane).
     free: list[int] = []
     for began_ns, ended_ns in intervals:
         while busy and busy[0][0] <= began_ns:
@@ -115,15 +126,12 @@ def _lanes(intervals: Sequence[tuple[int, int]]) -> Iterator[int]:
 
 
 def _node_events(pid: int, events: Sequence[NodeEvent], end_ns: int) -> Iterator[dict[str, Json]]:
-    role: tuple[str, int] | None = None
+    role: _Role | None = None
     for event in events:
-        match event:
-            case Booted() | RoleChanged() | Stopped():
-                if role is not None:
-                    yield _slice((pid, 0), role[0], (role[1], event.at), {})
-                role = _role(event)
-            case _:
-                pass
+        if isinstance(event, Booted | RoleChanged | Stopped):
+            if role is not None:
+                yield _slice((pid, 0), role.name, (role.since_ns, event.at), {})
+            role = _role(event)
         yield from _counters(pid, event)
         match event:
             case Appended() | Applied() | Persisted() | PositionSent() | Committed():
@@ -134,15 +142,15 @@ def _node_events(pid: int, events: Sequence[NodeEvent], end_ns: int) -> Iterator
                 text = describe_event(event)
                 yield {**_base_event("i", text, pid, 1, event.at), "s": "t"}
     if role is not None:
-        yield _slice((pid, 0), role[0], (role[1], max(end_ns, role[1])), {})
+        yield _slice((pid, 0), role.name, (role.since_ns, max(end_ns, role.since_ns)), {})
 
 
-def _role(event: Booted | RoleChanged | Stopped) -> tuple[str, int] | None:
+def _role(event: Booted | RoleChanged | Stopped) -> _Role | None:
     match event:
         case Booted():
-            return "follower", event.at
+            return _Role("follower", event.at)
         case RoleChanged(role=role):
-            return role, event.at
+            return _Role(role, event.at)
         case Stopped():
             return None
 

@@ -30,7 +30,8 @@ from hearsay.report.wording import printable
 class _ShivizEvent:
     """One ShiViz event.
 
-    ``message_index`` is its message's index in the list of all messages, if any.
+    ``message_index`` is its message's index in the list of all messages, if any.  Events of the
+    same instant are sorted by ``order``: 0 for a node's own event, 1 for a send, 2 for a receive.
     """
 
     at_ns: int
@@ -85,6 +86,8 @@ def _shiviz_events(
                     is_receive=True,
                 )
             )
+
+    # Add the nodes' own events, but only for the time that the messages cover.
     times = [step.at_ns for step in steps]
     begin_ns = min(times, default=0)
     end_ns = max(times, default=0)

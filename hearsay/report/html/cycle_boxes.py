@@ -2,15 +2,16 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
 from itertools import groupby, product
-from typing import Final
+from typing import Final, NamedTuple
 
 from hearsay.checker.verdicts.verdict import Dependency
 from hearsay.histories.calls.call import Ok
 from hearsay.histories.final_reads import steps_of
 from hearsay.histories.history import History
+from hearsay.histories.op import Op
 from hearsay.histories.text.formatting import format_count
 from hearsay.histories.text.printed_steps import PrintedStep, describe_step, printed_steps
 
@@ -34,6 +35,20 @@ class Box:
     edge: Dependency
 
 
+class _Ends(NamedTuple):
+    """The steps at which an arrow begins and ends; ``None`` means the whole transaction."""
+
+    tail: PrintedStep | None
+    head: PrintedStep | None
+
+
+class _Line(NamedTuple):
+    """A line of a box, and the first step that it stands for; the title has none."""
+
+    step: PrintedStep | None
+    text: str
+
+
 def boxes_of(cycle: Sequence[Dependency], history: History, names: dict[int, str]) -> list[Box]:
     """Return a box for each transaction of ``cycle``; ``names`` has their names, by op index.
 
@@ -47,70 +62,90 @@ def boxes_of(cycle: Sequence[Dependency], history: History, names: dict[int, str
         _edge_endpoints(edge, steps[index], steps[(index + 1) % len(ops)])
         for index, edge in enumerate(cycle)
     ]
+
     boxes = []
     for index, (op, edge) in enumerate(zip(ops, cycle, strict=True)):
-        in_step, out_step = ends[index - 1][1], ends[index][0]
-        # A read is labelled with the elements that it saw or missed, by the arrows that touch it.
-        peers = {(in_step, ends[index - 1][0]), (out_step, ends[index][1])}
-        unknown = "" if isinstance(op.outcome, Ok) else ", outcome unknown"
-        where = f" at {op.node}" if op.node else ""
-        lines: list[tuple[PrintedStep | None, str]] = [
-            (None, f"{names[op.index]}: op {op.index}, process {op.process}{where}{unknown}")
-        ]
-        is_short = len(steps[index]) <= _STEPS_SHOWN_MAX
-        shown = set(steps[index]) if is_short else {in_step, out_step}
-        for is_shown, group in groupby(steps[index], shown.__contains__):
-            run = list(group)
-            if is_shown or len(run) == 1:
-                for step in run:
-                    written = sorted(b.written for a, b in peers if a == step and b and b.written)
-                    lines.append((step, describe_step(step, written)))
-            else:
-                lines.append((run[0], f"... {format_count(len(run), 'more step')}"))
-        line_steps, texts = zip(*lines, strict=True)
+        incoming, outgoing = ends[index - 1], ends[index]
+        title = _Line(None, _title(op, names[op.index]))
+        lines = [title, *_step_lines(steps[index], incoming, outgoing)]
+        line_steps = [line.step for line in lines]
         boxes.append(
             Box(
-                lines=texts,
-                in_line=line_steps.index(in_step),
-                out_line=line_steps.index(out_step),
+                lines=tuple(line.text for line in lines),
+                in_line=line_steps.index(incoming.head),
+                out_line=line_steps.index(outgoing.tail),
                 edge=edge,
             )
         )
     return boxes
 
 
+def _title(op: Op, name: str) -> str:
+    where = f" at {op.node}" if op.node else ""
+    unknown = "" if isinstance(op.outcome, Ok) else ", outcome unknown"
+    return f"{name}: op {op.index}, process {op.process}{where}{unknown}"
+
+
+def _step_lines(steps: Sequence[PrintedStep], incoming: _Ends, outgoing: _Ends) -> Iterator[_Line]:
+    """Yield a line for each step; in a long transaction, only count those that no arrow touches."""
+    # Each pair has a step of this transaction, and the step at the other end of its arrow.
+    arrows = {(incoming.head, incoming.tail), (outgoing.tail, outgoing.head)}
+    shown = set(steps) if len(steps) <= _STEPS_SHOWN_MAX else {incoming.head, outgoing.tail}
+
+    for is_shown, group in groupby(steps, shown.__contains__):
+        adjacent = list(group)
+        if not is_shown and len(adjacent) > 1:
+            yield _Line(adjacent[0], f"... {format_count(len(adjacent), 'more step')}")
+            continue
+        for step in adjacent:
+            # A read is labelled with the elements that it saw or missed, by its arrows.
+            peers = (peer for own, peer in arrows if own == step)
+            written = sorted(peer.written for peer in peers if peer and peer.written)
+            yield _Line(step, describe_step(step, written))
+
+
 def _edge_endpoints(
     edge: Dependency, earlier: Sequence[PrintedStep], later: Sequence[PrintedStep]
-) -> tuple[PrintedStep | None, PrintedStep | None]:
-    """Return the steps at which ``edge`` begins and ends; ``None`` means the whole transaction."""
-    writes, overwrites = (
-        [step for step in steps if step.key == edge.key and step.written]
-        for steps in (earlier, later)
-    )
-    reads, later_reads = (
-        [step for step in steps if step.key == edge.key and step.seen is not None]
-        or [step for step in steps if edge.key in step.scanned]
-        for steps in (earlier, later)
-    )
+) -> _Ends:
+    """Return the step of ``earlier`` at which ``edge`` begins, and that of ``later`` at its end."""
+    writes, overwrites = _writes_of(earlier, edge.key), _writes_of(later, edge.key)
+    reads, later_reads = _reads_of(earlier, edge.key), _reads_of(later, edge.key)
     # In a list, the first append follows the others' elements; a register shows its last write.
     if overwrites and not overwrites[0].is_list:
         overwrites.reverse()
-    read_from = [(w, r) for r, w in product(later_reads, writes[::-1]) if _observes(r, w)]
+
+    # Each case lists the pairs of steps that can explain the edge, the best first.
+    read_from = [
+        (write, read)
+        for read, write in product(later_reads, writes[::-1])
+        if _observes(read, write)
+    ]
     match edge.kind:
         case "wr":
-            pairs = read_from or [(w, r) for r, w in product(later_reads, writes) if r.scanned]
+            scans = (read for read in later_reads if read.scanned)
+            pairs = read_from or [(write, scan) for scan, write in product(scans, writes)]
         case "rw":
-            pairs = [(r, w) for r, w in product(reads, overwrites) if not _observes(r, w)]
+            pairs = [pair for pair in product(reads, overwrites) if not _observes(*pair)]
         case "ww":
-            replaced = [w for w, _ in read_from if not w.is_list]
+            replaced = [write for write, _ in read_from if not write.is_list]
             pairs = [
-                (one, other)
-                for one, other in product([*replaced, *writes[::-1]], overwrites)
-                if one.offset is None or other.offset is None or one.offset < other.offset
+                (first, second)
+                for first, second in product([*replaced, *writes[::-1]], overwrites)
+                if first.offset is None or second.offset is None or first.offset < second.offset
             ]
         case _:
             pairs = []
-    return pairs[0] if pairs else (None, None)
+    return _Ends(*pairs[0]) if pairs else _Ends(None, None)
+
+
+def _writes_of(steps: Sequence[PrintedStep], key: str) -> list[PrintedStep]:
+    return [step for step in steps if step.key == key and step.written]
+
+
+def _reads_of(steps: Sequence[PrintedStep], key: str) -> list[PrintedStep]:
+    """Return the reads of ``key``, or else the scans that cover it."""
+    reads = [step for step in steps if step.key == key and step.seen is not None]
+    return reads or [step for step in steps if key in step.scanned]
 
 
 def _observes(read: PrintedStep, write: PrintedStep) -> bool:

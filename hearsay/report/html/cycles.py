@@ -17,7 +17,7 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 from html import escape
 from itertools import accumulate
-from typing import Final
+from typing import Final, NamedTuple
 
 from hearsay.checker.verdicts.verdict import Anomaly, Dependency
 from hearsay.histories.history import History
@@ -63,6 +63,13 @@ svg.cycle text.label { font: 700 12px var(--sans, sans-serif); fill: currentColo
 """
 
 
+class _Label(NamedTuple):
+    """The name of an arrow, "rw x", and its meaning, ": T1 missed T2's write"."""
+
+    name: str
+    meaning: str
+
+
 def draw_cycle(anomaly: Anomaly, history: History) -> str | None:
     """Return the anomaly's cycle as an ``<svg>`` element, with all text escaped.
 
@@ -91,11 +98,15 @@ def cycle_svg(
     """
     boxes = boxes_of(cycle, history, names)
     labels = [_label(edge, names) for edge in cycle]
-    longest = max(len(_elide_middle(line)) for box in boxes for line in box.lines)
-    inner_px = round(max(longest, *(len(a + b) for a, b in labels)) * _CHAR_PX) + 2 * _PADDING_PX
+
+    longest_line = max(len(_elide_middle(line)) for box in boxes for line in box.lines)
+    longest_label = max(len(label.name + label.meaning) for label in labels)
+    inner_px = round(max(longest_line, longest_label) * _CHAR_PX) + 2 * _PADDING_PX
     heights = [len(box.lines) * _LINE_PX + _GAP_PX + _LABEL_PX for box in boxes]
     tops = list(accumulate(heights, initial=1))
-    width, height = _LEFT_PX + inner_px + _LANE_PX + _LANES_APART_PX + 2, tops[-1] - _GAP_PX // 2
+    width = _LEFT_PX + inner_px + _LANE_PX + _LANES_APART_PX + 2
+    height = tops[-1] - _GAP_PX // 2
+
     parts = [part for index, box in enumerate(boxes) for part in _box(box, tops[index], inner_px)]
     parts += (_arrow(boxes, index, tops, inner_px, label) for index, label in enumerate(labels))
     return (
@@ -105,12 +116,12 @@ def cycle_svg(
     )
 
 
-def _label(edge: Dependency, names: dict[int, str]) -> tuple[str, str]:
-    """Return the name of an arrow, "rw x", and its meaning, ": T1 missed T2's write"."""
+def _label(edge: Dependency, names: dict[int, str]) -> _Label:
     description = _EDGE_DESCRIPTIONS.get(edge.kind, "").format(
         names[edge.earlier], names[edge.later]
     )
-    return _elide_middle(f"{edge.kind} {edge.key}".rstrip()), description and f": {description}"
+    name = _elide_middle(f"{edge.kind} {edge.key}".rstrip())
+    return _Label(name, f": {description}" if description else "")
 
 
 def _box(box: Box, top: int, width: int) -> Iterator[str]:
@@ -126,39 +137,38 @@ def _box(box: Box, top: int, width: int) -> Iterator[str]:
         )
 
 
-def _arrow(
-    boxes: Sequence[Box], index: int, tops: Sequence[int], width: int, label: tuple[str, str]
-) -> str:
+def _arrow(boxes: Sequence[Box], index: int, tops: Sequence[int], width: int, label: _Label) -> str:
     """Draw the arrow that leaves the box ``index``, with its label and the two lines it touches."""
     following = (index + 1) % len(boxes)
-    one, other = boxes[index], boxes[following]
-    rows = (tops[index] + one.out_line * _LINE_PX, tops[following] + other.in_line * _LINE_PX)
+    source, target = boxes[index], boxes[following]
+    rows = (tops[index] + source.out_line * _LINE_PX, tops[following] + target.in_line * _LINE_PX)
     # An arrow that ends at a line keeps clear of one that begins there.
-    begin = rows[0] + _LINE_PX // 2 + (5 if one.out_line == one.in_line else 0)
-    end = rows[1] + _LINE_PX // 2 - (5 if other.out_line == other.in_line else 0)
-    if following:  # Neighbouring arrows take turns on two lanes, since they may overlap.
-        x = _LEFT_PX + width
-        outward = 1
+    begin = rows[0] + _LINE_PX // 2 + (5 if source.out_line == source.in_line else 0)
+    end = rows[1] + _LINE_PX // 2 - (5 if target.out_line == target.in_line else 0)
+
+    label_y = tops[index + 1] - (_LABEL_PX + _GAP_PX) // 2
+    if following:  # The arrow leads down on the right.
+        x, outward = _LEFT_PX + width, 1
+        # Neighbouring arrows take turns on two lanes, since they may overlap.
         lane = _LANE_PX + index % 2 * _LANES_APART_PX
-        anchor = "end"
-    else:
-        x = _LEFT_PX
-        outward = -1
+        label_x, anchor = x + lane - 6, "end"
+        label_y += 4
+    else:  # It closes the cycle, and leads back up on the left.
+        x, outward = _LEFT_PX, -1
         lane = _LANE_PX
-        anchor = "start"
-    label_x = x + lane - 6 if following else 1
-    label_y = tops[index + 1] - (_LABEL_PX + _GAP_PX) // 2 + (4 if following else 0)
+        label_x, anchor = 1, "start"
+
     touched = "".join(
         f'<rect class="touched" x="{_LEFT_PX}" y="{y}" width="{width}" height="{_LINE_PX}"/>'
         for y in rows
     )
     return (
-        f'<g class="{one.edge.kind if one.edge.kind in _EDGE_DESCRIPTIONS else "other"}">'
-        f"<title>{escape(shorten(one.edge.why, 1000))}</title>{touched}"
+        f'<g class="{source.edge.kind if source.edge.kind in _EDGE_DESCRIPTIONS else "other"}">'
+        f"<title>{escape(shorten(source.edge.why, characters_max=1000))}</title>{touched}"
         f'<path class="arrow" d="M{x} {begin}h{outward * lane}V{end}H{x + outward * 8}"/>'
         f'<path class="head" d="M{x} {end}l{outward * 10} -4.5v9z"/>'
         f'<text class="label" x="{label_x}" y="{label_y}" text-anchor="{anchor}">'
-        f"{escape(label[0])}<tspan>{escape(label[1])}</tspan></text></g>"
+        f"{escape(label.name)}<tspan>{escape(label.meaning)}</tspan></text></g>"
     )
 
 

@@ -46,11 +46,9 @@ def summary_rows(stats: Stats, columns: Columns) -> tuple[FunctionRow, ...]:
         for name, counts in stats.by_function.items()
     ]
     quantiles = _quantiles(_latency_ns(columns)[_ok_mask(columns)])
-    overall = (
-        None
-        if quantiles is None
-        else Latency(p50=quantiles[0], p95=quantiles[1], p99=quantiles[2], max=quantiles[3])
-    )
+    overall = None
+    if quantiles is not None:
+        overall = Latency(p50=quantiles[0], p95=quantiles[1], p99=quantiles[2], max=quantiles[3])
     return (*rows, FunctionRow("all", stats.counts, overall))
 
 
@@ -130,17 +128,15 @@ def series_of(
     width_ns = width_ns or bucket_width_ns(span_ns, len(columns.index))
     count = max(1, -(-span_ns // width_ns))
     bucket = np.clip((_end_times_ns(columns) - began_ns) // width_ns, 0, count - 1)
+
     covered_ns = np.full(count, width_ns, dtype=np.int64)
     covered_ns[-1] = max(span_ns - (count - 1) * width_ns, width_ns // 2, 1)
-    rates = tuple(
-        tuple(
-            (
-                np.bincount(bucket[columns.outcome == code], minlength=count)
-                * (SECOND / covered_ns)
-            ).tolist()
-        )
-        for code in (OK, FAILED, INDETERMINATE)
-    )
+
+    def rates_of(outcome: int) -> tuple[float, ...]:
+        op_counts = np.bincount(bucket[columns.outcome == outcome], minlength=count)
+        return tuple((op_counts * (SECOND / covered_ns)).tolist())
+
+    # Sort the latencies by their bucket, so that those of each bucket are one slice.
     mask = _ok_mask(columns)
     order = np.argsort(bucket[mask], kind="stable")
     latency = _latency_ns(columns)[mask][order]
@@ -148,7 +144,7 @@ def series_of(
     quantiles = [_quantiles(latency[edges[index] : edges[index + 1]]) for index in range(count)]
     return Series(
         width_ns=width_ns,
-        rates=rates,
+        rates=(rates_of(OK), rates_of(FAILED), rates_of(INDETERMINATE)),
         quantiles_ns=tuple(
             tuple(None if row is None else row[rank] for row in quantiles)
             for rank in range(len(QUANTILES))

@@ -107,14 +107,12 @@ def layout_ops(
     history's times are nanoseconds, and false if they are just sequence numbers.  Long
     answers are shown around the printed ``elements``.
     """
-    found: list[Op] = []
-    for index in set(evidence):
-        with suppress(KeyError):
-            found.append(history.op(index))
+    found = _known_ops(history, evidence)
     if not found:
         return None
     ops = sorted(found, key=lambda op: (op.completed, op.index))[-OPS_MAX:]
     ops.sort(key=lambda op: op.index)
+
     row_of = {caller: row for row, caller in enumerate(dict.fromkeys(map(_caller, ops)))}
     left = CHAR_PX * max(map(len, row_of))
     captions = [
@@ -123,6 +121,7 @@ def layout_ops(
     ]
     answers = [describe_answer(op.call, op.outcome, value_formatter(op, elements)) for op in ops]
     x_at, right = _x_positions(ops, list(map(_width_of, ops, answers, captions)), left)
+
     offending = culprit if culprit in {op.index for op in ops} else culprit_index(ops)
     bars = tuple(
         _bar(
@@ -136,9 +135,8 @@ def layout_ops(
         )
         for op, answer, caption in zip(ops, answers, captions, strict=True)
     )
-    guides = next(
-        ((x_at[op.invoked], x_at[op.completed]) for op in ops if op.index == offending), ()
-    )
+    marked = next((op for op in ops if op.index == offending), None)
+    guides = () if marked is None else (x_at[marked.invoked], x_at[marked.completed])
     return Drawing(
         width=right + PADDING_PX,
         height=TOP_PX + ROW_PX * len(row_of) + PADDING_PX,
@@ -150,6 +148,14 @@ def layout_ops(
         guides=guides,
         left_out=len(found) - len(ops),
     )
+
+
+def _known_ops(history: History, indexes: Sequence[int]) -> list[Op]:
+    found: list[Op] = []
+    for index in set(indexes):
+        with suppress(KeyError):
+            found.append(history.op(index))
+    return found
 
 
 def _caller(op: Op) -> str:
@@ -169,6 +175,7 @@ def _x_positions(
     x_at: dict[int, float] = {}
     x = left + PADDING_PX
     for instant in instants:
+        # The bars that end at this instant must be wide enough for their texts.
         needed = [
             x_at.get(op.invoked, x) + width
             for op, width in zip(ops, widths, strict=True)
@@ -177,6 +184,7 @@ def _x_positions(
         x = max([x, *needed])
         x_at[instant] = x
         x += STEP_PX
+
     open_ends = [
         x_at[op.invoked] + width + OPEN_END_PX
         for op, width in zip(ops, widths, strict=True)
@@ -204,6 +212,7 @@ def _bar(
     x = x_at[op.invoked]
     end = right if is_open else x_at[op.completed]
     call = describe_call(op.call)
+    css = "open" if is_open else ""
     return Bar(
         x=x,
         y=TOP_PX + ROW_PX * row,
@@ -213,7 +222,7 @@ def _bar(
         answer=_truncate(answer),
         caption=caption,
         full=f"{call} {answer}",
-        css="offending" if op.index == offending else "open" if is_open else "",
+        css="offending" if op.index == offending else css,
         is_open=is_open,
     )
 

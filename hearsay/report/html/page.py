@@ -195,7 +195,7 @@ def anomaly_views(report: ReportData) -> tuple[AnomalyView, ...]:
         return ()
     failure = failure_of(report.verdict)
     firsts = (*failure.leading, *failure.others)
-    ordered = (*firsts, *(it for it in report.verdict.anomalies if it not in firsts))
+    ordered = (*firsts, *(anomaly for anomaly in report.verdict.anomalies if anomaly not in firsts))
     return tuple(
         AnomalyView(
             number=number,

@@ -63,6 +63,7 @@ In smaller histories, a row is reused only after a call that got no answer.
 """
 
 MESSAGE_KINDS_MAX: Final = 18
+"""This many types of messages are shown by name; the rarer ones are shown as "others"."""
 MESSAGE_TEXT_MAX: Final = 300
 
 UNKNOWN: Final = -1
@@ -94,6 +95,7 @@ def evidence_of(verdict: Verdict) -> frozenset[int]:
 
 
 _LEAD_IN_NS: Final = 100 * MS
+"""A report begins at least this long before a node broke an invariant."""
 
 
 def run_span_ns(data: ReportData) -> tuple[int, int]:
@@ -106,26 +108,32 @@ def run_span_ns(data: ReportData) -> tuple[int, int]:
     drawn.
     """
     history = data.history
-    end_times = chain(
-        (op.invoked if op.completed == FOREVER else op.completed for op in history.ops),
-        (fault.ended for fault in history.faults),
+    starts = [op.invoked for op in history.ops[:1]] + [fault.began for fault in history.faults]
+    first = min(starts, default=0)
+    if isinstance(data.verdict, Invalid):
+        for anomaly in data.verdict.anomalies:
+            if anomaly.at is not None and not anomaly.evidence:  # A node broke an invariant.
+                first = min(first, max(0, anomaly.at - _LEAD_IN_NS))
+
+    last = _last_journal_time_ns(data) or _last_traced_time_ns(data.cluster)
+    return first, max(last, first + (MS if data.is_timed else 1))
+
+
+def _last_journal_time_ns(data: ReportData) -> int:
+    times_ns = chain(
+        (op.invoked if op.completed == FOREVER else op.completed for op in data.history.ops),
+        (fault.ended for fault in data.history.faults),
         (note.time for note in data.notes),
     )
-    times = chain(
-        (lead.until_ns for lead in data.cluster.leaderships if lead.until_ns != FOREVER),
-        (boot.at for boot in data.cluster.boots),
+    return max(times_ns, default=0)
+
+
+def _last_traced_time_ns(cluster: ClusterTimeline) -> int:
+    times_ns = chain(
+        (lead.until_ns for lead in cluster.leaderships if lead.until_ns != FOREVER),
+        (boot.at for boot in cluster.boots),
     )
-    start_times = (
-        (each.invoked for each in history.ops[:1]),
-        (fault.began for fault in history.faults),
-    )
-    found = data.verdict.anomalies if isinstance(data.verdict, Invalid) else ()
-    violations = (
-        max(0, each.at - _LEAD_IN_NS) for each in found if each.at is not None and not each.evidence
-    )
-    first = min([min(chain(*start_times), default=0), *violations])
-    last = max(end_times, default=0) or max(times, default=0)
-    return first, max(last, first + (MS if data.is_timed else 1))
+    return max(times_ns, default=0)
 
 
 @dataclass(frozen=True, slots=True)
@@ -146,6 +154,7 @@ def sample_of(history: History, columns: Columns, evidence: frozenset[int]) -> S
     count = len(history.ops)
     if count <= TIMELINE_OPS_MAX:
         return Sample(tuple(history.ops), None)
+
     chosen = np.isin(columns.index, np.fromiter(evidence, np.int64, len(evidence)))
     not_ok = columns.outcome != OK
     keeps_not_ok = int(not_ok.sum()) <= TIMELINE_OPS_MAX // 2
@@ -155,6 +164,7 @@ def sample_of(history: History, columns: Columns, evidence: frozenset[int]) -> S
     stride = -(-len(rest) // max(1, TIMELINE_OPS_MAX - int(chosen.sum())))
     chosen[rest[::stride]] = True
     kept = np.flatnonzero(chosen).tolist()
+
     exceptions = ["the evidence"] if evidence else []
     if keeps_not_ok:
         exceptions.append("every operation that was not acknowledged")
@@ -181,17 +191,21 @@ def clients_of(ops: Sequence[Op]) -> list[int]:
     retired = {op.process for op in ops if op.completed == FOREVER}
     # Subtract 1, so that a process that begins just as another ends does not overlap with it.
     clients = peak_concurrency(begins.values(), (end - 1 for end in ends.values()))
+
     client_of: dict[int, int] = {}
     idle_from: dict[int, int] = {}
-    longest_idle: list[tuple[int, int]] = []
+    longest_idle: list[tuple[int, int]] = []  # A heap of (idle since, client).
     for process, begins_at in sorted(begins.items(), key=lambda item: item[1]):
         client = client_of.get(process - clients, process)
         if process >= clients and idle_from.get(client, FOREVER) > begins_at:
+            # The client that the convention names is not free.
             client = process
             while longest_idle and longest_idle[0][0] <= begins_at and client == process:
                 since, other = heappop(longest_idle)
-                client = other if idle_from[other] == since else client
+                if idle_from[other] == since:  # Otherwise it has been used again since then.
+                    client = other
         client_of[process] = client
+
         if process in retired or len(begins) > ROWS_MAX:
             idle_from[client] = ends[process]
             heappush(longest_idle, (ends[process], client))
@@ -228,7 +242,7 @@ def ops_payload(
     ``elements`` has, by op index, the elements around which a long answer is shown. Some columns
     hold indices into lists that the result also contains:
 
-    - ``call``, ``answer`` and ``route_index`` (the nodes that were asked) index ``texts``.
+    - ``call``, ``answer`` and ``trail`` (the nodes that were asked) index ``texts``.
     - ``lane`` (the timeline row) indexes ``clients``, and ``f`` (the function) indexes ``fs``.
     - ``keyset`` indexes ``keysets``, and each of those is a list of indices into ``keys``.
     """
@@ -253,6 +267,7 @@ def ops_payload(
         route = routes.get(op.index)
         return UNKNOWN if route is None else texts.intern(shorten(route))
 
+    # The generators fill the tables as they are packed, so the tables are read only afterwards.
     columns: dict[str, Iterable[int]] = {
         "index": (op.index for op in ops),
         "process": (int(op.process) for op in ops),
@@ -316,20 +331,19 @@ def faults_payload(faults: Sequence[FaultWindow], end_ns: int) -> list[dict[str,
 def _fault_payload(number: int, fault: FaultWindow, end_ns: int) -> dict[str, Json]:
     cuts = [Link(*cut) for cut in fault.cuts]
     degradation = _degradation(fault)
+    cuts_links = bool(cuts) and not degradation
     return {
         "number": number,
         "kind": shorten(fault.kind),
         "nodes": [shorten(node) for node in sorted(fault.nodes, key=natural_key)],
         "detail": shorten(fault.detail),
-        "meaning": describe_partition(cuts)
-        if cuts and not degradation
-        else _fault_summary(fault.kind),
+        "meaning": describe_partition(cuts) if cuts_links else _fault_summary(fault.kind),
         "began": int(fault.began),
         "ended": min(int(fault.ended), end_ns),
         "cuts": [[link.source, link.target] for link in cuts],
         "degrades": shorten(degradation),
         "pauses": bool(effects_of(fault.kind) & Effect.PAUSES_PROCESS),
-        "colour": _colour_of(fault.kind, cuts_links=bool(cuts) and not degradation),
+        "colour": _colour_of(fault.kind, cuts_links=cuts_links),
     }
 
 
@@ -387,7 +401,7 @@ def _outages(
     and its restart. The outage begins with the last such fault, or else with the last event.
     """
     boots = [boot.at for boot in cluster.boots if boot.node == node]
-    for last in (each for each in cluster.ends if each.node == node):
+    for last in (end for end in cluster.ends if end.node == node):
         restart_ns = next((at for at in boots if at > last.at), end_ns)
         fault_times = (
             fault.confirmed
@@ -397,8 +411,9 @@ def _outages(
         began_ns = last.at if last.reason else max(fault_times, default=last.at)
         if began_ns < end_ns and restart_ns > 0:
             yield max(began_ns, 0), min(restart_ns, end_ns), shorten(last.reason)
+
     # A trace reveals a crash only when the node restarts, so look for a final kill in the faults.
-    if boots and not any(each.node == node and each.at >= boots[-1] for each in cluster.ends):
+    if boots and not any(end.node == node and end.at >= boots[-1] for end in cluster.ends):
         last_alive_ns = max([boots[-1], *(point.at for point in cluster.logs.get(node, ()))])
         for fault in faults:
             kills = node in fault.nodes and effects_of(fault.kind) & Effect.ENDS_PROCESS
@@ -513,6 +528,7 @@ def payload_of(
     for anomaly in reversed(anomalies):
         if relevant := relevant_elements(anomaly, data.history):
             elements |= dict.fromkeys(anomaly.evidence, relevant)
+
     names = StringTable()
     cluster = cluster_payload(data.cluster, data.history.faults, names, end_ns)
     names.intern(CLIENTS)
@@ -537,9 +553,9 @@ def payload_of(
 def _continuations(bisection: Bisection) -> Json:
     return {
         "points": [
-            {"at": it.at_ns, "failed": it.failed, "decided": it.decided}
-            for it in bisection.points
-            if it.decided
+            {"at": point.at_ns, "failed": point.failed, "decided": point.decided}
+            for point in bisection.points
+            if point.decided
         ],
         "interval": bisection.interval_ns(),
     }

@@ -82,9 +82,8 @@ def journal_lines(events: Sequence[Event]) -> Iterator[LogLine]:
                 )
             case FaultBegan(fault=number, kind=kind, nodes=nodes, detail=detail):
                 faults[number] = event
-                text = (
-                    f"fault {number} begins: {kind} {list_names(nodes)}{detail and f' ({detail})'}"
-                )
+                text = f"fault {number} begins: {kind} {list_names(nodes)}"
+                text += f" ({detail})" if detail else ""
                 yield LogLine(at=event.started, source="faults", who=",".join(nodes), text=text)
             case FaultEnded(fault=number, evidence=evidence):
                 began = faults[number]

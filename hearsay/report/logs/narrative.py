@@ -43,6 +43,7 @@ from hearsay.report.wording import (
 from hearsay.store.store import RunDirectory
 
 MARGIN_NS: Final = 100 * MS
+"""By default, a narrative also shows this much time before and after a proof."""
 
 _STATE_CHANGES: Final = (
     trace.Booted,
@@ -55,7 +56,9 @@ _STATE_CHANGES: Final = (
 """The events of a trace that are rare, and that change what a node is."""
 
 _CONTEXT_LINES: Final = 3
+"""The number of lines that are kept at each end of a cut, and of messages after a violation."""
 _MESSAGES_BEFORE: Final = 12
+"""The number of messages that are shown before a violation."""
 _TRAFFIC: Final = ("operations", "messages")
 _TIME: Final = re.compile(r"(\d+\.\d{3,}) s\b")
 """A diagnosis, even a user's, cites a fault or an event by its time."""
@@ -88,48 +91,42 @@ def narrative_of(
     keys = failing_keys(anomaly, history)
     observations = read_observations(run.observations)
     logs = NodeLogs(run.logs(), observations, run.read_record().clock_origin_ns)
-    spans = [(it, found) for it in failure.leading if (found := span_of(it, history))]
-    # A fault that began earlier may still be at work.
-    moments_ns = (begin_ns, *(it.at_ns for _, it in spans))
-    cited = {
-        format_seconds(fault.began)
-        for fault in history.faults
-        if any(fault.began <= at_ns <= fault.ended for at_ns in moments_ns)
-    }
-    diagnosis = " ".join((failure.diagnosis, *failure.cause.candidates))
-    cited.update(format_seconds(round(float(time) * SECOND)) for time in _TIME.findall(diagnosis))
+    # The anomalies of the failure that have a time, each with the moment at which it showed.
+    violations = [
+        (leading, dated.at_ns)
+        for leading in failure.leading
+        if (dated := span_of(leading, history))
+    ]
+    violation_times_ns = [at_ns for _, at_ns in violations]
+    cited = _cited_times(failure, history, [begin_ns, *violation_times_ns])
+
+    def is_shown(line: LogLine) -> bool:
+        return begin_ns <= line.at <= end_ns or line.is_proof or format_seconds(line.at) in cited
+
     quoted = {line.strip() for line in anomaly.details}
-    journal = journal_lines([it for it in without_calls(events) if not _is_phase_note(it)])
+    journal = journal_lines([event for event in without_calls(events) if not _is_phase_note(event)])
     others = (
         *journal,
         *process_lines(observations),
         *(line for node in traces for line in _node_lines(node, traces[node], failure)),
-        *(replace(it, is_proof=it.text.strip() in quoted) for it in logs.lines(begin_ns, end_ns)),
+        *(
+            replace(line, is_proof=line.text.strip() in quoted)
+            for line in logs.lines(begin_ns, end_ns)
+        ),
         *_message_lines(run, anomaly, history, begin_ns, end_ns),
     )
+
     before, after = _arrow_lines(() if run.messages.exists() else arrows, failure, span)
     # Lines of the same instant keep this order, which is that of cause and effect.
     lines = [
         *before,
         *_op_lines(anomaly, history, span, keys),
-        *(
-            it
-            for it in others
-            if begin_ns <= it.at <= end_ns or it.is_proof or format_seconds(it.at) in cited
-        ),
-        *(
-            LogLine(
-                at=Nanos(when.at_ns),
-                source="violation",
-                who=",".join(it.nodes),
-                text=printable(headline_of(it)),
-                is_proof=True,
-            )
-            for it, when in reversed(spans)
-        ),
+        *filter(is_shown, others),
+        *(_violation_line(leading, at_ns) for leading, at_ns in reversed(violations)),
         *after,
     ]
-    first_ns = min(span.began_ns, *moments_ns[1:])
+
+    first_ns = min([span.began_ns, *violation_times_ns])
     on = f" on {list_names([describe_key(key) for key in keys])}" if any(keys) else ""
     when = f"from {format_seconds(first_ns)} to" if first_ns < span.ended_ns else "around"
     return Narrative(
@@ -146,22 +143,25 @@ def narrative_between(
     Errors are those of ``read_run_log``.
     """
     near = (
-        replace(it, is_proof=it.op in proof)
-        for it in read_run_log(run)
-        if begin_ns - MARGIN_NS <= it.at <= end_ns + MARGIN_NS
+        replace(line, is_proof=line.op in proof)
+        for line in read_run_log(run)
+        if begin_ns - MARGIN_NS <= line.at <= end_ns + MARGIN_NS
     )
     return Narrative(
         f"What happened from {format_seconds(begin_ns)} to {format_seconds(end_ns)}",
         _abridged(
-            (it for it in near if begin_ns <= it.at <= end_ns or _is_essential(it)), _is_essential
+            (line for line in near if begin_ns <= line.at <= end_ns or _is_essential(line)),
+            _is_essential,
         ),
     )
 
 
 def without_traffic(narrative: Narrative) -> Narrative:
     """Drop the operations and messages that the proof does not cite; abridge the nodes' logs."""
-    lines = (it for it in narrative.lines if it.is_proof or it.source not in _TRAFFIC)
-    return replace(narrative, lines=_abridged(lines, lambda it: it.source != "log" or it.is_proof))
+    lines = (line for line in narrative.lines if line.is_proof or line.source not in _TRAFFIC)
+    return replace(
+        narrative, lines=_abridged(lines, lambda line: line.source != "log" or line.is_proof)
+    )
 
 
 def _is_essential(line: LogLine) -> bool:
@@ -175,13 +175,37 @@ def _abridged(
     kept: list[LogLine] = []
     for stays, group in groupby(lines, must_stay):
         part = list(group)
-        if not stays and len(middle := part[_CONTEXT_LINES:-_CONTEXT_LINES]) > 1:
+        middle = part[_CONTEXT_LINES:-_CONTEXT_LINES]
+        if not stays and len(middle) > 1:
             text = f"... {format_count(len(middle), 'more line')}; 'hearsay log' shows them"
             part[_CONTEXT_LINES:-_CONTEXT_LINES] = [
                 LogLine(at=middle[0].at, source="", who="", text=text)
             ]
         kept += part
     return tuple(kept)
+
+
+def _cited_times(failure: Failure, history: History, moments_ns: Sequence[int]) -> set[str]:
+    """Return the printed times of the lines that are shown, even if they came before the proof."""
+    # A fault that began earlier may still be at work.
+    cited = {
+        format_seconds(fault.began)
+        for fault in history.faults
+        if any(fault.began <= at_ns <= fault.ended for at_ns in moments_ns)
+    }
+    diagnosis = " ".join((failure.diagnosis, *failure.cause.candidates))
+    cited.update(format_seconds(round(float(time) * SECOND)) for time in _TIME.findall(diagnosis))
+    return cited
+
+
+def _violation_line(anomaly: Anomaly, at_ns: int) -> LogLine:
+    return LogLine(
+        at=Nanos(at_ns),
+        source="violation",
+        who=",".join(anomaly.nodes),
+        text=printable(headline_of(anomaly)),
+        is_proof=True,
+    )
 
 
 def _is_phase_note(event: Event) -> bool:
@@ -192,30 +216,34 @@ def _op_lines(
     anomaly: Anomaly, history: History, span: AnomalySpan, keys: Sequence[str]
 ) -> Iterator[LogLine]:
     """Yield a line for each operation, at the time of its answer if it has one."""
+    if not keys:
+        return
+
     proof = frozenset(anomaly.evidence)
     elements = relevant_elements(anomaly, history)
-    if keys:
-        for op in history.ops:
-            at = op.invoked if op.completed == FOREVER else op.completed
-            is_near = op.invoked <= span.ended_ns and at >= span.began_ns
-            if op.index in proof or (is_near and _may_touch(op, keys)):
-                answer = describe_answer(op.call, op.outcome, value_formatter(op, elements))
-                description = (
-                    f"{describe_call(op.call)}{' ' if answer.startswith('->') else ': '}{answer}"
-                )
-                called = f"called at {format_seconds(op.invoked)}"
-                if op.completed == FOREVER:
-                    called = (
-                        "called now and never answered, so it may take effect at any later time"
-                    )
-                yield LogLine(
-                    at=at,
-                    source="operations",
-                    who=f"p{op.process}",
-                    text=f"op {op.index}{op.node and f' at {op.node}'}: {description} ({called})",
-                    op=op.index,
-                    is_proof=op.index in proof,
-                )
+    for op in history.ops:
+        at = op.invoked if op.completed == FOREVER else op.completed
+        is_near = op.invoked <= span.ended_ns and at >= span.began_ns
+        if op.index in proof or (is_near and _may_touch(op, keys)):
+            yield LogLine(
+                at=at,
+                source="operations",
+                who=f"p{op.process}",
+                text=_describe_op(op, elements),
+                op=op.index,
+                is_proof=op.index in proof,
+            )
+
+
+def _describe_op(op: Op, elements: Sequence[str]) -> str:
+    where = f" at {op.node}" if op.node else ""
+    answer = describe_answer(op.call, op.outcome, value_formatter(op, elements))
+    separator = " " if answer.startswith("->") else ": "
+    if op.completed == FOREVER:
+        called = "called now and never answered, so it may take effect at any later time"
+    else:
+        called = f"called at {format_seconds(op.invoked)}"
+    return f"op {op.index}{where}: {describe_call(op.call)}{separator}{answer} ({called})"
 
 
 def _may_touch(op: Op, keys: Sequence[str]) -> bool:
@@ -226,8 +254,13 @@ def _node_lines(
     node: str, events: Sequence[trace.NodeEvent], failure: Failure
 ) -> Iterator[LogLine]:
     """Yield a node's rare events, and those that prove a broken rule or a wrong step."""
-    cited = [event for it in failure.leading for owner, event in it.node_events if owner == node]
-    chosen = [it for it in events if isinstance(it, _STATE_CHANGES) or it in cited]
+    cited = [
+        event
+        for anomaly in failure.leading
+        for owner, event in anomaly.node_events
+        if owner == node
+    ]
+    chosen = [event for event in events if isinstance(event, _STATE_CHANGES) or event in cited]
     for event, line in zip(chosen, trace_lines(node, chosen), strict=True):
         yield replace(line, is_proof=event in cited)
 
@@ -239,19 +272,29 @@ def _arrow_lines(
 
     The messages that a node handled in a wrong step are part of the proof, wherever they are.
     """
-    nodes = {node for it in failure.leading for node in it.nodes}
-    steps = {(node, it.at) for it in failure.leading if not it.evidence for node in it.nodes}
+    nodes = {node for anomaly in failure.leading for node in anomaly.nodes}
+    steps = {
+        (node, anomaly.at)
+        for anomaly in failure.leading
+        if not anomaly.evidence
+        for node in anomaly.nodes
+    }
     # A blamed client has no lane of its own.
-    own = [it for it in arrows if nodes & {it.source, it.target}] or arrows
+    own = [arrow for arrow in arrows if nodes & {arrow.source, arrow.target}] or arrows
+
     before, after = list[LogLine](), list[LogLine]()
     for arrow in own:
         line = replace(_arrow_line(arrow, nodes), is_proof=(arrow.target, arrow.arrived) in steps)
         is_before = arrow.departed < span.at_ns and line.at <= span.at_ns
-        (before if is_before or line.is_proof else after).append(line)
+        if is_before or line.is_proof:
+            before.append(line)
+        else:
+            after.append(line)
+
     before.sort(key=attrgetter("at"))
     after.sort(key=attrgetter("at"))
-    guilty = [it for it in before[:-_MESSAGES_BEFORE] if it.is_proof]
-    return guilty + before[-_MESSAGES_BEFORE:], after[:_CONTEXT_LINES]
+    earlier_proof = [line for line in before[:-_MESSAGES_BEFORE] if line.is_proof]
+    return earlier_proof + before[-_MESSAGES_BEFORE:], after[:_CONTEXT_LINES]
 
 
 def _arrow_line(arrow: Arrow, nodes: Collection[str]) -> LogLine:
@@ -268,13 +311,16 @@ def _arrow_line(arrow: Arrow, nodes: Collection[str]) -> LogLine:
 def _message_lines(
     run: RunDirectory, anomaly: Anomaly, history: History, begin_ns: int, end_ns: int
 ) -> Iterator[LogLine]:
+    """Yield the messages between nodes that name a lost element, or else those that were lost."""
+    if not run.messages.exists():
+        return
+
     lost = lost_addition(history, anomaly)
-    if run.messages.exists():
-        for message in read_messages(run.messages):
-            involves_client = is_client(message.source) or is_client(message.target)
-            if involves_client or not begin_ns <= message.departed <= end_ns:
-                continue
-            if lost and message.mentions(lost.element):
-                yield replace(message_line(message), is_proof=message.target == lost.read.node)
-            elif not lost and message.arrived is None:
-                yield message_line(message)
+    for message in read_messages(run.messages):
+        involves_client = is_client(message.source) or is_client(message.target)
+        if involves_client or not begin_ns <= message.departed <= end_ns:
+            continue
+        if lost and message.mentions(lost.element):
+            yield replace(message_line(message), is_proof=message.target == lost.read.node)
+        elif not lost and message.arrived is None:
+            yield message_line(message)

@@ -98,9 +98,13 @@ class NodeLogs:
     ) -> None:
         self._files = files
         self._origin_ns = origin_ns
-        self._sizes = [each for each in observations if isinstance(each, LogSize)]
-        self._peers = {str(it.port): it.node for it in observations if isinstance(it, ProxyPort)}
-        self._peers |= {it.address: it.node for it in observations if isinstance(it, HostAddress)}
+        self._sizes = [seen for seen in observations if isinstance(seen, LogSize)]
+        self._peers = {
+            str(seen.port): seen.node for seen in observations if isinstance(seen, ProxyPort)
+        }
+        self._peers |= {
+            seen.address: seen.node for seen in observations if isinstance(seen, HostAddress)
+        }
 
     def lines(self, begin_ns: int = -FOREVER, end_ns: int = FOREVER) -> list[LogLine]:
         """Return the lines that arrived in this interval and are not blank, in order of time.
@@ -110,10 +114,11 @@ class NodeLogs:
         found: list[NodeLine] = []
         for node in self._files:
             found += self._read(
-                node, (it for it in self._chunks(node) if begin_ns <= it.at <= end_ns)
+                node, (chunk for chunk in self._chunks(node) if begin_ns <= chunk.at <= end_ns)
             )
         return [
-            LogLine(at=it.at, source="log", who=it.node, text=it.text) for it in _in_order(found)
+            LogLine(at=line.at, source="log", who=line.node, text=line.text)
+            for line in _in_order(found)
         ]
 
     def around(self, *time_groups: Sequence[int]) -> Excerpt:
@@ -121,7 +126,7 @@ class NodeLogs:
 
         Only these lines are read, so a log may have any size.
         """
-        chosen: dict[tuple[str, int], NodeLine] = {}
+        chosen: dict[tuple[str, int], NodeLine] = {}  # By node and offset.
         is_whole = True
         for node in self._files:
             chunks = self._chunks(node)
@@ -130,14 +135,17 @@ class NodeLogs:
                 new = (line for line in lines if (node, line.offset) not in chosen)
                 chosen |= {(node, line.offset): line for line in islice(new, NEAR_LINES_MAX)}
             lines = self._read(node, chunks)
-            is_whole &= all((node, line.offset) in chosen for line in lines)
+            if any((node, line.offset) not in chosen for line in lines):
+                is_whole = False
+
         timestamped = _in_order(line for line in chosen.values() if line.at != FOREVER)
         return Excerpt(timestamped, is_whole and len(timestamped) == len(chosen))
 
     def _chunks(self, node: str) -> list[_Chunk]:
+        """Divide the log of ``node`` by when it grew; the rest after that has no time."""
         chunks: list[_Chunk] = []
         end = 0
-        for observation in (each for each in self._sizes if each.node == node):
+        for observation in (size for size in self._sizes if size.node == node):
             if observation.size < end:  # Somebody has truncated the file.
                 chunks = []
                 end = 0
@@ -162,6 +170,7 @@ class NodeLogs:
                         yield NodeLine(at=at, node=node, offset=begin, text=printable(text))
 
     def _add_node(self, address: re.Match[str]) -> str:
+        """Add the name of the node to a port or a host in a log: ":4711" becomes ":4711[n1]"."""
         peer = self._peers.get(address[1])
         return address[0] if peer is None else f"{address[0]}[{peer}]"
 
@@ -174,7 +183,9 @@ class NodeLogs:
         match fields:
             case {"time": float(), "at": int(at), "level": level, "message": message, **more}:
                 more.pop("logger", None)
-                extras = " ".join(f"{name}={it}" for name, it in more.items() if it is not None)
+                extras = " ".join(
+                    f"{name}={value}" for name, value in more.items() if value is not None
+                )
                 at -= self._origin_ns
                 # Clocks may be faulty.
                 is_plausible = arrived == FOREVER or 0 <= arrived - at < SECOND
