@@ -52,7 +52,8 @@ class ClusterAdmin:
     async def statuses(self) -> dict[NodeId, Status]:
         """Return the status of every node that answers."""
         answers = await asyncio.gather(*map(self._status, self._addresses))
-        return {node: s for node, s in zip(self._addresses, answers, strict=True) if s is not None}
+        by_node = zip(self._addresses, answers, strict=True)
+        return {node: status for node, status in by_node if status is not None}
 
     async def unsafe_loss_reason(self, node: NodeId, *, stays_member: bool) -> str | None:
         """Return why ``node`` must not be wiped or removed from the cluster; ``None`` if it may.

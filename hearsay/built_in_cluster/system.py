@@ -79,6 +79,7 @@ from hearsay.worlds.world import RANDOM, Bug, Simulated, Simulator
 
 POLL_INTERVAL_S: Final = 0.05
 READMISSION_TIMEOUT_S: Final = 10.0
+"""``add_node`` gives up if the node is not a member after this time."""
 ELECTIONS_MAX: Final = 3
 STALL_SLACK_S: Final = 4.0
 """A stall may last for ``ELECTIONS_MAX`` elections, and this long for catching up and redirects."""
@@ -191,9 +192,11 @@ class GossipRaft(Tuning, Replicated, Reconfigurable, Simulated):
         # The fault "connections:limit" needs many connections to refuse.
         is_limited = "connections:limit" in options.faults
         is_busy = options.rate_hz >= SHARING_RATE_MIN_HZ and not is_limited
-        self._first_sharing_process = (
-            math.inf if is_limited else 0 if is_busy else options.concurrency
-        )
+        self._first_sharing_process: float = options.concurrency
+        if is_limited:
+            self._first_sharing_process = math.inf
+        elif is_busy:
+            self._first_sharing_process = 0
         self._redirects = RedirectCache() if is_busy else None
         self._exit_stack = AsyncExitStack()
         self._awaits_huge_request = self.huge_request
@@ -222,6 +225,7 @@ class GossipRaft(Tuning, Replicated, Reconfigurable, Simulated):
             bug=self.bug or None,
             seed=self._options.rng("node", node.name).getrandbits(32),
         )
+
         arguments = spec.configure(_run_directory(node).name)
         arguments.append("--quiet")
         if node.is_damaged:
@@ -284,13 +288,17 @@ class GossipRaft(Tuning, Replicated, Reconfigurable, Simulated):
     async def leader(self, nodes: Sequence[Node]) -> str | None:
         del nodes
         statuses = await self.control.statuses()
-        claims = [(s.term, node) for node, s in statuses.items() if s.role == "leader"]
+        claims = [
+            (status.term, node) for node, status in statuses.items() if status.role == "leader"
+        ]
         return max(claims)[1] if claims else None
 
     async def sources(self, nodes: Sequence[Node]) -> dict[str, str]:
         del nodes
         statuses = await self.control.statuses()
-        return {node: s.source for node, s in statuses.items() if s.source is not None}
+        return {
+            node: status.source for node, status in statuses.items() if status.source is not None
+        }
 
     async def unsettled(self, nodes: Sequence[Node]) -> Settling:
         names = _names(nodes)
@@ -300,10 +308,12 @@ class GossipRaft(Tuning, Replicated, Reconfigurable, Simulated):
             return Settling(
                 reason=reason, disconnected=disconnected, waits=pending_waits(names, statuses)
             )
+
         if self.gateway:
             for node in nodes:
                 if (problem := await gateway_problem(node)) is not None:
                     return Settling(reason=problem, disconnected=problem)
+
         # This method is also called before the run, when no client has connected yet.
         if self._awaits_huge_request and self._connections is not None:
             problem = await self.control.send_huge_request()

@@ -113,7 +113,7 @@ def describe_reply(message: Message) -> str:
 def by_operation(history: History, attempts: Iterable[Attempt]) -> dict[int, list[Attempt]]:
     """Group ``attempts`` by the index of their operation; each list is sorted by send time."""
     by_client: dict[str, list[Attempt]] = {}
-    for attempt in sorted(attempts, key=lambda each: each.departed):
+    for attempt in sorted(attempts, key=lambda attempt: attempt.departed):
         by_client.setdefault(attempt.client, []).append(attempt)
     found: dict[int, list[Attempt]] = {}
     for op in reversed(history.ops):
@@ -136,8 +136,11 @@ def check_indexes(attempts: Mapping[int, Sequence[Attempt]]) -> Verdict | None:
     """
     ops_by_index: dict[int, list[int]] = {}
     for op, op_attempts in sorted(attempts.items()):
-        for index in (it.index for it in op_attempts if it.index is not None):
+        for index in (attempt.index for attempt in op_attempts if attempt.index is not None):
             ops_by_index.setdefault(index, []).append(op)
+    if not ops_by_index:
+        return None
+
     found = [
         Anomaly(
             "shared-index",
@@ -149,8 +152,4 @@ def check_indexes(attempts: Mapping[int, Sequence[Attempt]]) -> Verdict | None:
         for index, ops in ops_by_index.items()
         if len(ops) > 1
     ]
-    return (
-        conclude(found, Observations(used=len(ops_by_index), what="indexes"))
-        if ops_by_index
-        else None
-    )
+    return conclude(found, Observations(used=len(ops_by_index), what="indexes"))

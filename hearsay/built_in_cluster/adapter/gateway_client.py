@@ -53,6 +53,7 @@ class GatewayClient:
             except httpx.TransportError:
                 return Failed("no connection to the gateway")
             self._has_answered = True
+
         first, *later = requests_of(call, self._node.workload, self._reads)
         try:
             outcome = await self._request(call, first)
@@ -88,12 +89,16 @@ class GatewayClient:
                     return Ok(response.json()["value"])
             case _:
                 assert isinstance(call, Txn), call
-                texts = (json_of_entry(it.element) for it in call.micro if isinstance(it, Append))
+                texts = (
+                    json_of_entry(step.element) for step in call.micro if isinstance(step, Append)
+                )
                 sent_ns = MonotonicClock().now()
                 response = await self._http.post("/put_all", content=f"[{','.join(texts)}]")
                 if response.is_success:
                     self._record_write(sent_ns, response.json()["index"])
                     return Ok()
+
+        # Every success has returned above, so ``response`` is an error.
         reason = f"HTTP {response.status_code}: {response.text}"
         is_refused = (
             response.status_code == HTTPStatus.SERVICE_UNAVAILABLE or response.is_client_error

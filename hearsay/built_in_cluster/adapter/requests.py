@@ -91,7 +91,7 @@ def consistencies_of(reads: str) -> tuple[Consistency, ...]:
 
 def requests_of(call: Call, workload: str, reads: Iterable[Consistency]) -> tuple[Request, ...]:
     """Return the requests to send in turn; the first unanswered one, or the last, ends the call."""
-    return tuple(dict.fromkeys(request_of(call, workload, it) for it in reads))
+    return tuple(dict.fromkeys(request_of(call, workload, consistency) for consistency in reads))
 
 
 def request_of(call: Call, workload: str, reads: Consistency = Consistency.LINEARIZABLE) -> Request:
@@ -268,7 +268,8 @@ def json_of_entry(element: Scalar) -> str:
 def outcome_of_log_read(dropped: int, entries: Iterable[Any]) -> Outcome:
     """Return the outcome of a log read, whose value is the tuple (dropped, element, element, ...).
 
-    Compaction has ``dropped`` so many raw entries; ``entries`` are the JSON objects of the rest.
+    ``dropped`` is the number of raw entries that compaction has removed, and ``entries`` are the
+    JSON objects of the rest.
     """
     try:
         return Ok((dropped, *map(_element, entries)))
@@ -298,12 +299,15 @@ _COMMITTED_SUFFIX: Final = "@committed"
 
 
 def _ok(call: Call, values: tuple[core.Value, ...]) -> Outcome:
+    """Return the outcome of a call to which the store has answered with ``values``."""
     steps = call.micro if isinstance(call, Txn) else ()
+    # The store answers a scan with one value for each key in its range, and a history with one.
     more_reads = sum(len(keys_in_range(step)) - 1 for step in steps if isinstance(step, Scan))
     if not is_valid_answer_count(call, len(values) - more_reads):
         return Indeterminate(f"malformed answer: {len(values)} values for {describe_call(call)}")
     if not isinstance(call, Txn):
         return Ok(*values)
+
     rest = iter(values)
     return Ok(
         *(

@@ -23,16 +23,18 @@ def pending_waits(nodes: tuple[NodeId, ...], statuses: Statuses) -> tuple[Wait, 
 
     ``statuses`` were all taken at one moment; nodes that did not answer are missing.
     """
+    answering = [node for node in nodes if node in statuses]
     found = [Wait(node, (), "it does not answer") for node in nodes if node not in statuses]
-    found += [wait for node in statuses for wait in _unreachable_waits(node, nodes, statuses)]
-    leaders = [node for node in nodes if node in statuses and statuses[node].role == "leader"]
+    for node in statuses:
+        found += _unreachable_waits(node, nodes, statuses)
+
+    leaders = [node for node in answering if statuses[node].role == "leader"]
     if not leaders:
-        found += [_election_wait(node, statuses) for node in nodes if node in statuses]
-        return tuple(found)
+        return (*found, *(_election_wait(node, statuses) for node in answering))
+
+    # A deposed leader may not know it yet; it is then treated as a follower of the newest one.
     leader = max(leaders, key=lambda node: statuses[node].term)
-    for node in nodes:
-        if node not in statuses:
-            continue
+    for node in answering:
         if node == leader:
             found += _leader_waits(leader, nodes, statuses)
         else:
@@ -71,11 +73,13 @@ def _election_wait(node: NodeId, statuses: Statuses) -> Wait:
         return Wait(
             node, (), f"it does not campaign, because it still {describe_known_leader(status)}"
         )
+
     refusing: dict[str | None, list[NodeId]] = {}
     for voter in others:
         refusing.setdefault(_vote_refusal_reason(voter, status, statuses), []).append(voter)
     willing = tuple(refusing.pop(None, ()))
     awaited = tuple(voter for voter in others if voter not in willing)
+
     needed = len(voters) // 2 + 1
     role = status.role.replace("_", "-")
     reason = f"as {role} in term {status.term} it needs {needed} of {len(voters)} votes"
@@ -121,11 +125,12 @@ def _leader_waits(leader: NodeId, nodes: tuple[NodeId, ...], statuses: Statuses)
             yield Wait(leader, (node,), f"{node} is a learner, which has to catch up")
     if status.commit == status.last:
         return
+
+    records = {voter: _gossip_record(status, voter) for voter in membership.voters}
     behind = {
         voter: record
-        for voter in membership.voters
-        if voter != leader
-        and not _has_replicated(record := _gossip_record(status, voter), status.term, status.last)
+        for voter, record in records.items()
+        if voter != leader and not _has_replicated(record, status.term, status.last)
     }
     reports = "".join(f"; {voter} {_describe_record(record)}" for voter, record in behind.items())
     yield Wait(
@@ -190,12 +195,10 @@ def _replication_wait(node: NodeId, leader: NodeId, statuses: Statuses) -> Wait:
     other = statuses.get(source)
     if other is None:
         return Wait(node, (source,), f"{reason}; it pulls from {source}, which does not answer")
-    detail = (
-        f"{reason}; it pulls from {source}, which has entries up to {_format_position(other.last)}"
-    )
-    return Wait(
-        node, (source,), detail if source != leader else f"{reason}; it pulls from {source}"
-    )
+    reason += f"; it pulls from {source}"
+    if source != leader:
+        reason += f", which has entries up to {_format_position(other.last)}"
+    return Wait(node, (source,), reason)
 
 
 def _source_cycle(node: NodeId, statuses: Statuses) -> tuple[NodeId, ...]:
@@ -247,10 +250,12 @@ def unsettled_reason(nodes: tuple[NodeId, ...], statuses: Mapping[NodeId, Status
         return f"no node leads{_describe_stale_leader(nodes, statuses)}"
     if len(leaders) > 1:
         return f"several nodes lead: {', '.join(leaders)}"
+
     leader = statuses[leaders[0]]
     voters = leader.membership.voters
     if non_voters := [node for node in nodes if node not in voters]:
         return f"the leader, {leaders[0]}, does not count {', '.join(non_voters)} among the voters"
+
     for node in nodes:
         status = statuses[node]
         if status.leader != leaders[0]:

@@ -55,6 +55,7 @@ async def _show(configuration: Configuration, *, watch: bool, as_json: bool) -> 
     stop = asyncio.Event()
     for signum in (signal.SIGINT, signal.SIGTERM):
         asyncio.get_running_loop().add_signal_handler(signum, stop.set)
+
     console = Terminal()
     connections = Connections(configuration.addresses, configuration.cluster)
     live = Live(console=console, auto_refresh=False) if watch and not as_json else None
@@ -69,10 +70,11 @@ async def _show(configuration: Configuration, *, watch: bool, as_json: bool) -> 
                     console.print(status_table(statuses))
                 else:
                     live.update(console.lay_out(status_table(statuses)), refresh=True)
-                if is_stdout_broken():
+                if is_stdout_broken():  # As after "| head -1": nobody reads the output any more.
                     stop.set()
     finally:
         await connections.close()
+
     if answered:
         return ExitCode.VALID
     if not as_json:
@@ -142,7 +144,9 @@ def status_table(statuses: Statuses) -> Table:
     )
     answers = [answer for answer in statuses.values() if answer is not None]
     # The node with the longest log knows the newest configuration of the cluster.
-    membership = max(answers, key=lambda it: it.last).membership if answers else Membership()
+    membership = (
+        max(answers, key=lambda answer: answer.last).membership if answers else Membership()
+    )
     longest = max((answer.last.index for answer in answers), default=0)
     for node, answer in statuses.items():
         if answer is None:

@@ -64,6 +64,7 @@ def up(
             if configuration.resolve() != copy.file.resolve():
                 _write_configuration(copy)
             return _run_all(copy, data, bug, rebuild=rebuild)
+
         ports = [reserved.enter_context(closing(ReservedPort())) for _ in range(node_count)]
         addresses = {NodeId(f"n{number}"): port.address for number, port in enumerate(ports)}
         gateway = f"{LOOPBACK}:{gateway_port}"
@@ -82,9 +83,10 @@ def run_node(name: str, configuration: Path | None, data: Path, *, rebuild: bool
     with wrap_os_errors(data), as_command_errors():
         config = find_configuration(configuration, data)
         node = NodeId(name)
-        config.node_config(node)
+        config.node_config(node)  # This raises if the file does not describe the node.
         if node not in config.initial_members:
             raise BadInput(f'{config.file}: "members" lacks {node}; add it there, or name a member')
+
         if not rebuild and not (data / node / IDENTITY).exists():
             if _started_marker(data, node).exists():
                 raise BadInput(
@@ -150,7 +152,7 @@ async def _serve(
     """Run ``nodes``, and the gateway if requested, until Ctrl-C or until all have died."""
     console = Terminal()
     stop = asyncio.Event()
-    alive = len(nodes) + with_gateway
+    alive = len(nodes) + (1 if with_gateway else 0)
 
     def on_death(death: UnexpectedExit) -> None:
         nonlocal alive
@@ -163,7 +165,7 @@ async def _serve(
         NodeSpec(
             id=node,
             address=config.addresses[node],
-            peers={n: a for n, a in config.addresses.items() if n != node},
+            peers={peer: address for peer, address in config.addresses.items() if peer != node},
             directory=data / node,
             timing=config.timing,
             topology=config.topology,
@@ -174,6 +176,7 @@ async def _serve(
     ]
     cluster = ClusterProcesses(config.cluster, specs, on_death, console.print)
     gateway = GatewayProcess(config.file, data / "gateway.log", on_death)
+
     loop = asyncio.get_running_loop()
     for number in (signal.SIGINT, signal.SIGTERM):
         loop.add_signal_handler(number, stop.set)

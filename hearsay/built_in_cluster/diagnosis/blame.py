@@ -6,8 +6,9 @@ function returns ``NO_DIAGNOSIS`` unless the traces prove its diagnosis.
 
 from __future__ import annotations
 
+from collections.abc import Iterator
 from itertools import pairwise
-from typing import Final
+from typing import Final, NamedTuple
 
 from hearsay.analysis.diagnosis.diagnosis import NO_DIAGNOSIS, Diagnosis
 from hearsay.built_in_cluster.diagnosis.traces import ClusterTraces, format_nodes, replay_log
@@ -41,36 +42,63 @@ RULE_VOTERS_FROM_LOG: Final = (
 def diagnose_commit(run: ClusterTraces, node: str, at_ns: int) -> Diagnosis:
     """Explain why, at ``at_ns``, a follower committed an entry that no leader had committed."""
     commits = run.events(node, Committed, at_ns, at_ns)
-    if not commits or any(each.leader_term is not None for each in commits):
+    if not commits or any(commit.leader_term is not None for commit in commits):
         return NO_DIAGNOSIS
+
+    # The commit point came from a source, from gossip, or from the follower itself.
     commit = commits[-1]
+    return (
+        _diagnose_commit_from_source(run, node, commit)
+        or _diagnose_commit_from_gossip(run, node, commit)
+        or _diagnose_own_commit(run, node, commit)
+    )
+
+
+def _diagnose_commit_from_source(
+    run: ClusterTraces, node: str, commit: Committed
+) -> Diagnosis | None:
+    """Blame the node that sent the commit point, if it never had the entry that ``node`` has."""
     index, term, sender = commit.index, commit.term, commit.learned_from
-    if sender in run.traces and not _appends_of(run, sender, index, term):
-        source_term = run.log(sender, at_ns).get(index)
-        detail = (
-            f" (its entry {index} is of term {source_term})"
-            if source_term not in {None, term}
-            else ""
-        )
-        return Diagnosis(
-            f"{node} pulled from {sender}, which sent its own commit point as if their logs"
-            f" matched, although {sender} never had entry {index} of term {term}{detail}",
-            (sender,),
-            rule=RULE_REPORT_MISMATCH,
-        )
-    applied = (e for other in run.traces for e in run.events(other, Applied, 0, at_ns))
-    conflicting = next((e for e in applied if e.index == index and e.term != term), None)
-    if sender == "gossip" and conflicting is not None:
-        return Diagnosis(
-            f"the committed entry {index} is of term {conflicting.term}, but"
-            f" {node} adopted a commit point"
-            f" from gossip, although its own entry {index} is of term {term}",
-            rule=RULE_GOSSIPED_COMMIT,
-        )
-    copies = [each for each in _appends_of(run, node, index, term) if each.at <= at_ns]
+    if sender not in run.traces or _appends_of(run, sender, index, term):
+        return None
+
+    source_term = run.log(sender, commit.at).get(index)
+    detail = ""
+    if source_term not in {None, term}:
+        detail = f" (its entry {index} is of term {source_term})"
+    return Diagnosis(
+        f"{node} pulled from {sender}, which sent its own commit point as if their logs"
+        f" matched, although {sender} never had entry {index} of term {term}{detail}",
+        (sender,),
+        rule=RULE_REPORT_MISMATCH,
+    )
+
+
+def _diagnose_commit_from_gossip(
+    run: ClusterTraces, node: str, commit: Committed
+) -> Diagnosis | None:
+    """Say so if ``node`` adopted a gossiped commit point that meant an entry of another term."""
+    if commit.learned_from != "gossip":
+        return None
+
+    index, term = commit.index, commit.term
+    for applied in _applied_until(run, commit.at):
+        if applied.index == index and applied.term != term:
+            return Diagnosis(
+                f"the committed entry {index} is of term {applied.term}, but {node} adopted a"
+                f" commit point from gossip, although its own entry {index} is of term {term}",
+                rule=RULE_GOSSIPED_COMMIT,
+            )
+    return None
+
+
+def _diagnose_own_commit(run: ClusterTraces, node: str, commit: Committed) -> Diagnosis:
+    """Quote the rule, and say so if even the source of the entry had not committed it."""
+    index, term = commit.index, commit.term
+    copies = [copy for copy in _appends_of(run, node, index, term) if copy.at <= commit.at]
     source = _source_of(run, node, copies[-1]) if copies else ""
     points = run.timeline.commit_points.get(source, ())
-    known = max((point.value for point in points if point.at <= at_ns), default=index)
+    known = max((point.value for point in points if point.at <= commit.at), default=index)
     if known < index and _appends_of(run, source, index, term):
         message = f"{node} had pulled that entry from {source}, whose commit point was only {known}"
         return Diagnosis(message, rule=RULE_FOLLOWER_COMMIT)
@@ -93,6 +121,7 @@ def diagnose_entry(run: ClusterTraces, node: str, at_ns: int) -> Diagnosis:
     sent = _appends_of(run, source, entry.index, entry.term)
     if not sent or sent[0].digest != entry.digest:
         return NO_DIAGNOSIS
+
     own = replay_log(run.events_before(node, entry)).get(index)
     source_term = replay_log(run.events_before(source, sent[0])).get(index)
     if None not in {own, source_term} and own != source_term:
@@ -112,38 +141,55 @@ def diagnose_voters(run: ClusterTraces, nodes: tuple[str, ...], at_ns: int) -> D
     Search the traces of ``nodes`` up to time ``at_ns``. Return ``NO_DIAGNOSIS`` if there is no such
     event.
     """
+    # A leader or follower records a change of the voters right after the entry that makes it.
     voters_by_entry = {
         (entry.index, entry.term): change.voters
         for trace in run.traces.values()
         for entry, change in pairwise(trace)
         if isinstance(entry, Appended) and isinstance(change, MembershipChanged)
     }
-    applied = {e.index: e.term for node in run.traces for e in run.events(node, Applied, 0, at_ns)}
+    applied = {event.index: event.term for event in _applied_until(run, at_ns)}
+
     for node in nodes:
-        voters: tuple[str, ...] = ()
-        trace = [event for event in run.traces.get(node, ()) if event.at <= at_ns]
-        for event, after in pairwise([*trace, None]):
-            if isinstance(event, Booted | MembershipChanged):
-                voters = event.members if isinstance(event, Booted) else event.voters
-            if not isinstance(event, Booted | SnapshotInstalled):
-                continue
+        for event, voters, are_new in _voters_after_loading(run, node, at_ns):
+            # The entries inside the snapshot are those that other nodes have applied.
             log = replay_log([*run.events_before(node, event), event])
             log |= {index: applied[index] for index in applied.keys() & range(min(log))}
-            since = max(
-                (entry for entry in voters_by_entry if log.get(entry[0]) == entry[1]), default=None
-            )
-            new_voters = after.voters if isinstance(after, MembershipChanged) else None
-            if since is not None and (new_voters or voters) != voters_by_entry[since]:
-                found = _explain_wrong_voters(
-                    run, node, event, new_voters or voters, are_new=bool(new_voters)
-                )
-                expected = (
-                    f", but entry {since[0]} set the voters to {', '.join(voters_by_entry[since])}"
-                )
+            changes = [(index, term) for index, term in voters_by_entry if log.get(index) == term]
+            if not changes:
+                continue
+
+            index, term = max(changes)
+            expected = voters_by_entry[index, term]
+            if voters != expected:
+                found = _explain_wrong_voters(run, node, event, voters, are_new=are_new)
+                but = f", but entry {index} set the voters to {', '.join(expected)}"
                 return found._replace(
-                    description=found.description + expected, rule=RULE_VOTERS_FROM_LOG
+                    description=found.description + but, rule=RULE_VOTERS_FROM_LOG
                 )
     return NO_DIAGNOSIS
+
+
+class _LoadedVoters(NamedTuple):
+    """The ``voters`` of a node after a restart or a snapshot; ``are_new`` if that changed them."""
+
+    event: Booted | SnapshotInstalled
+    voters: tuple[str, ...]
+    are_new: bool
+
+
+def _voters_after_loading(run: ClusterTraces, node: str, at_ns: int) -> Iterator[_LoadedVoters]:
+    voters: tuple[str, ...] = ()
+    trace = [event for event in run.traces.get(node, ()) if event.at <= at_ns]
+    for event, after in pairwise([*trace, None]):
+        if isinstance(event, Booted):
+            voters = event.members
+        elif isinstance(event, MembershipChanged):
+            voters = event.voters
+
+        if isinstance(event, Booted | SnapshotInstalled):
+            new_voters = after.voters if isinstance(after, MembershipChanged) else ()
+            yield _LoadedVoters(event, new_voters or voters, are_new=bool(new_voters))
 
 
 def _explain_wrong_voters(
@@ -193,6 +239,8 @@ def diagnose_snapshot(run: ClusterTraces, node: str, at_ns: int) -> Diagnosis:
         for taken in run.events(other, SnapshotTaken, 0, FOREVER):
             if taken.log_digest == own.log_digest:
                 nodes_by_digest.setdefault(taken.image_digest, set()).add(other)
+
+    # One node is to blame only if there are two digests, and several nodes share the other one.
     outliers, *others = sorted(nodes_by_digest.values(), key=len)
     if len(outliers) == len(others) == 1 and len(others[0]) > 1:
         message = (
@@ -203,9 +251,14 @@ def diagnose_snapshot(run: ClusterTraces, node: str, at_ns: int) -> Diagnosis:
     return NO_DIAGNOSIS
 
 
+def _applied_until(run: ClusterTraces, at_ns: int) -> Iterator[Applied]:
+    for node in run.traces:
+        yield from run.events(node, Applied, 0, at_ns)
+
+
 def _appends_of(run: ClusterTraces, node: str, index: int, term: int) -> list[Appended]:
     entries = run.events(node, Appended, 0, FOREVER)
-    return [each for each in entries if (each.index, each.term) == (index, term)]
+    return [entry for entry in entries if (entry.index, entry.term) == (index, term)]
 
 
 def _source_of(run: ClusterTraces, node: str, event: NodeEvent) -> str:
@@ -213,6 +266,8 @@ def _source_of(run: ClusterTraces, node: str, event: NodeEvent) -> str:
     if run.role(node, event.at) == "leader":
         return ""
     chosen = [
-        each.source for each in run.events_before(node, event) if isinstance(each, SourceChosen)
+        earlier.source
+        for earlier in run.events_before(node, event)
+        if isinstance(earlier, SourceChosen)
     ]
     return chosen[-1] if chosen else ""

@@ -56,7 +56,7 @@ class RaftInspector(Inspector):
                 "transfers": check_transfers(self.events, self.traces()),
                 "indexes": check_indexes(self._logged_attempts),
             }
-            verdicts |= {name: it for name, it in live.items() if it is not None}
+            verdicts |= {name: verdict for name, verdict in live.items() if verdict is not None}
         else:
             verdicts[AUDITS] = check_stored_audits(self._run)
         return verdicts

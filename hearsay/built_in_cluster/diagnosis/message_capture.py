@@ -122,20 +122,21 @@ def _arrow(sent: _SentMessage) -> Arrow:
     kind = _KIND_OF.get(type(message.body))
     if kind is None:
         kind = "gossip" if type(message.body) in PEER_MESSAGES else "client"
-    is_request = type(message.body) in CLIENT_REQUESTS
-    prefix = (
-        f"{message.source}: "
-        if is_request
-        else f"to {message.target}: "
-        if kind == "client"
-        else ""
-    )
-    term = f" (term {message.term})" if kind != "client" else ""
+
+    source: str = message.source
+    target: str = message.target
+    text = body(message.body)
+    if type(message.body) in CLIENT_REQUESTS:
+        source, text = CLIENTS, f"{message.source}: {text}"
+    elif kind == "client":  # It is a reply to a client.
+        target, text = CLIENTS, f"to {message.target}: {text}"
+    if kind != "client":
+        text += f" (term {message.term})"
     return Arrow(
         departed=sent.sent_ns,
         arrived=sent.arrived_ns,
-        source=CLIENTS if is_request else message.source,
-        target=message.target if is_request or kind != "client" else CLIENTS,
+        source=source,
+        target=target,
         kind=kind,
-        text=f"{prefix}{body(message.body)}{term}",
+        text=text,
     )

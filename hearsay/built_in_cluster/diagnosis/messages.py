@@ -178,6 +178,7 @@ def _entry_arrows(node: str, events: Sequence[NodeEvent], cluster: _TraceIndex) 
         )
 
     for event in events:
+        # A batch is the entries that were appended at one instant.
         if batch and not (isinstance(event, Appended) and event.at == batch[0].at):
             yield from arrows()
             batch.clear()
@@ -199,12 +200,15 @@ def _commit_arrows(node: str, events: Sequence[NodeEvent], cluster: _TraceIndex)
         if not isinstance(event, Committed) or event.leader_term is not None:
             continue
         commit = cluster.first_commit(event.index)
-        if commit is None or commit[0] > event.at or commit[1] == node:
+        if commit is None:
+            continue
+        committed_ns, leader = commit
+        if committed_ns > event.at or leader == node:
             continue
         yield Arrow(
-            departed=commit[0],
+            departed=committed_ns,
             arrived=event.at,
-            source=commit[1],
+            source=leader,
             target=node,
             kind="commit",
             text=f"entries up to {event.index} are committed",
@@ -275,6 +279,7 @@ def _client_arrows(
             sent, returned = attempt.departed, attempt.returned
             middle = None if returned is None else (sent + returned) // 2
             received_ns, replied_ns = acknowledged.get((op, attempt.node), (middle, middle))
+            # The node's times may belong to another attempt at the same operation.
             if returned is None or not (
                 received_ns and replied_ns and sent <= received_ns <= replied_ns <= returned
             ):

@@ -84,12 +84,10 @@ class NodeDiagnoser:
         at_ns = anomaly.at
         if anomaly.kind == "never settles":
             found = self._diagnose_unsettled(anomaly, at_ns)
+        elif self.skewed_nodes:  # The times in the traces cannot be compared.
+            found = NO_DIAGNOSIS
         else:
-            found = (
-                NO_DIAGNOSIS
-                if self.skewed_nodes
-                else self._diagnose_by_kind(anomaly, anomaly.nodes[-1], at_ns)
-            )
+            found = self._diagnose_by_kind(anomaly, anomaly.nodes[-1], at_ns)
         if anomaly.span is not None:
             return found  # The faults at the end of an outage say nothing about its beginning.
 
@@ -111,33 +109,39 @@ class NodeDiagnoser:
         last = max(led_by_then, key=lambda leadership: leadership.term, default=None)
         if not any(self._traces.values()) or (last is not None and last.node in self.skewed_nodes):
             return NO_DIAGNOSIS
+
         healed_ns = anomaly.since or 0
         # Check the role: ``last.until_ns`` may only be the time of the trace's last event.
         if last is not None and self._run.role(last.node, at_ns) == "leader":
             if self.skewed_nodes or any(self._has_stopped(node, at_ns) for node in anomaly.nodes):
                 return NO_DIAGNOSIS
             return stalls.diagnose_lag(self._run, anomaly.nodes, last.node, healed_ns, at_ns)
-        message, lost_ns = "no node ever became leader", 0
-        if last is not None:
-            crashes = faults_on_node(
-                self._faults, Effect.ENDS_PROCESS, last.node, last.until_ns, at_ns
-            )
-            was_killed = crashes and self._run.role(last.node, crashes[0].began - 1) == "leader"
-            lost_ns = crashes[0].began if was_killed else last.until_ns
-            message = (
-                f"no node became leader after {last.node},"
-                f" which last acted as leader at {format_seconds(lost_ns)}"
-            )
-            if was_killed:
-                message = (
-                    f"a fault stopped {last.node}, the last leader, at {format_seconds(lost_ns)}"
-                )
+
+        message, lost_ns = self._describe_loss_of_leader(last, at_ns)
         if stalls.is_recent(lost_ns, healed_ns, at_ns):
             return Diagnosis(message)
         found = stalls.diagnose_no_leader(
             self._run, anomaly.nodes, max(lost_ns, healed_ns), at_ns, self.skewed_nodes
         )
         return found._replace(description=join_sentences(message, found.description))
+
+    def _describe_loss_of_leader(self, last: Leadership | None, at_ns: int) -> tuple[str, int]:
+        """Return a sentence on how the ``last`` leadership ended, and the time at which it did."""
+        if last is None:
+            return "no node ever became leader", 0
+
+        crashes = faults_on_node(self._faults, Effect.ENDS_PROCESS, last.node, last.until_ns, at_ns)
+        if crashes and self._run.role(last.node, crashes[0].began - 1) == "leader":
+            killed_ns = crashes[0].began
+            message = (
+                f"a fault stopped {last.node}, the last leader, at {format_seconds(killed_ns)}"
+            )
+            return message, killed_ns
+        message = (
+            f"no node became leader after {last.node},"
+            f" which last acted as leader at {format_seconds(last.until_ns)}"
+        )
+        return message, last.until_ns
 
     def _has_stopped(self, node: str, at_ns: int) -> bool:
         """Return whether ``node`` had stopped by ``at_ns``, and not started again."""
@@ -154,9 +158,7 @@ class NodeDiagnoser:
             case "commit rule":
                 found = diagnose_commit(run, node, at_ns)
             case "entries come from leaders" | "log matching":
-                unelected = (self._diagnose_missed_step_down(each, at_ns) for each in anomaly.nodes)
-                found = next((each for each in unelected if each.description), NO_DIAGNOSIS)
-                found = found if found.description else diagnose_entry(run, node, at_ns)
+                found = self._diagnose_wrong_entry(anomaly.nodes, at_ns)
             case "one membership change at a time":
                 found = diagnose_voters(run, anomaly.nodes, at_ns)
             case "a snapshot equals the replayed log" if len(anomaly.nodes) > 1:
@@ -171,20 +173,32 @@ class NodeDiagnoser:
                 pass
         return found
 
+    def _diagnose_wrong_entry(self, nodes: Sequence[str], at_ns: int) -> Diagnosis:
+        """Blame a leader that did not step down, or else the sync source of the last node."""
+        for node in nodes:
+            if (found := self._diagnose_missed_step_down(node, at_ns)).description:
+                return found
+        return diagnose_entry(self._run, nodes[-1], at_ns)
+
     def _diagnose_stall(self, anomaly: Anomaly, at_ns: int) -> Diagnosis:
         """Find the cause of an anomaly of kind "a node falls behind" or "nothing is committed"."""
         since = anomaly.since or 0
         leader = self.leader(at_ns)
-        if leader and not any(f.began <= at_ns and since < f.ended for f in self._faults):
+        # A node may rightly lag under a fault, so it can break a rule only while there is none.
+        had_fault = any(fault.began <= at_ns and since < fault.ended for fault in self._faults)
+        if leader and not had_fault:
             found = stalls.diagnose_lag(self._run, tuple(self._traces), leader.node, since, at_ns)
             if found.rule:
                 return found
         if anomaly.kind == "nothing is committed":
             return NO_DIAGNOSIS
-        sources = ((each, self._run.source(each, at_ns)) for each in anomaly.nodes)
-        pulled = "; ".join(f"{n} pulled entries from {s}" for n, s in sources if s)
-        found = stalls.diagnose_source_cycle(self._run, anomaly.nodes[-1], since, at_ns)
-        return found if found.description else Diagnosis(pulled)
+
+        cycle = stalls.diagnose_source_cycle(self._run, anomaly.nodes[-1], since, at_ns)
+        if cycle.description:
+            return cycle
+        sources = ((node, self._run.source(node, at_ns)) for node in anomaly.nodes)
+        pulls = (f"{node} pulled entries from {source}" for node, source in sources if source)
+        return Diagnosis("; ".join(pulls))
 
     def _describe_restart(self, node: str, at_ns: int) -> str:
         """Describe the faults that led up to a restart of ``node`` at ``at_ns``; "" if none."""
@@ -196,32 +210,45 @@ class NodeDiagnoser:
                 f"a fault destroyed data of {node} ({lost}). A correct node notices that,"
                 " and neither votes nor counts toward a majority until it has caught up"
             )
-        since = max(
-            (b.at for b in self._timeline.boots if b.node == node and b.at < at_ns), default=0
+
+        # Only the faults of the incarnation before this restart matter.
+        boots_ns = (boot.at for boot in self._timeline.boots if boot.node == node)
+        since_ns = max((boot_ns for boot_ns in boots_ns if boot_ns < at_ns), default=0)
+        return join_sentences(
+            self._describe_false_durability(node, since_ns, at_ns),
+            self._describe_last_stop(node, since_ns, at_ns),
         )
-        descriptions = [
-            f"{node} kept reporting its writes as durable during {fault.kind}"
-            f" ({format_seconds(fault.began)} to {format_seconds(fault.ended)})"
-            for fault in faults_on_node(self._faults, Effect.DEGRADES_DISK, node, since, at_ns)
-            if fault.kind in {"disk:read-only", "disk:fail-sync"}
-            and self._run.events(node, Persisted, fault.began, min(fault.ended, at_ns) - 1)
-        ][:1]
-        ends = faults_on_node(
-            self._faults, Effect.ENDS_PROCESS | Effect.MAY_END_PROCESS, node, since, at_ns
+
+    def _describe_false_durability(self, node: str, since_ns: int, at_ns: int) -> str:
+        """Say so if ``node`` reported writes as durable while its disk could not store them."""
+        for fault in faults_on_node(self._faults, Effect.DEGRADES_DISK, node, since_ns, at_ns):
+            if fault.kind not in {"disk:read-only", "disk:fail-sync"}:
+                continue
+            if self._run.events(node, Persisted, fault.began, min(fault.ended, at_ns) - 1):
+                return (
+                    f"{node} kept reporting its writes as durable during {fault.kind}"
+                    f" ({format_seconds(fault.began)} to {format_seconds(fault.ended)})"
+                )
+        return ""
+
+    def _describe_last_stop(self, node: str, since_ns: int, at_ns: int) -> str:
+        """Describe the last fault in this interval that stopped ``node``; "" if none did."""
+        effects = Effect.ENDS_PROCESS | Effect.MAY_END_PROCESS
+        stops = faults_on_node(self._faults, effects, node, since_ns, at_ns)
+        if not stops:
+            return ""
+
+        fault = stops[-1]
+        if effects_of(fault.kind) & Effect.MAY_END_PROCESS:
+            # The exact time of such a crash is unknown, but it came after the node's last event.
+            ends_ns = (end.at for end in self._timeline.ends if end.node == node)
+            alive_ns = max((end_ns for end_ns in ends_ns if end_ns <= at_ns), default=0)
+            when = f"{fault.kind}, after {format_seconds(max(alive_ns, fault.began))}"
+            return f"a fault had crashed {node} in the middle of its work ({when})"
+        stop = describe_latest_fault(self._faults, Effect.ENDS_PROCESS, node, at_ns)
+        return join_sentences(
+            f"a fault had stopped {node} ({stop})", describe_damage(fault, [node])
         )
-        if ends and effects_of(ends[-1].kind) & Effect.MAY_END_PROCESS:
-            last = max(
-                (e.at for e in self._timeline.ends if e.node == node and e.at <= at_ns), default=0
-            )
-            when = f"{ends[-1].kind}, after {format_seconds(max(last, ends[-1].began))}"
-            descriptions.append(f"a fault had crashed {node} in the middle of its work ({when})")
-        elif ends:
-            stop = describe_latest_fault(self._faults, Effect.ENDS_PROCESS, node, at_ns)
-            descriptions += [
-                f"a fault had stopped {node} ({stop})",
-                describe_damage(ends[-1], [node]),
-            ]
-        return join_sentences(*descriptions)
 
     def _diagnose_missed_step_down(self, node: str, at_ns: int) -> Diagnosis:
         """Return a diagnosis if ``node`` stayed leader into a later term, without being elected."""
@@ -266,11 +293,11 @@ class NodeDiagnoser:
 
     def _cause_of_death(self, node: str, at_ns: int) -> Diagnosis:
         run = self._run
-        booted = max(
-            (b.at for b in self._timeline.boots if b.node == node and b.at <= at_ns), default=0
-        )
+        boots_ns = (boot.at for boot in self._timeline.boots if boot.node == node)
+        booted = max((boot_ns for boot_ns in boots_ns if boot_ns <= at_ns), default=0)
         if message := describe_restart_crash(self._faults, node, booted, at_ns):
             return Diagnosis(message)
+
         source = run.source(node, at_ns)
         violation = next(
             (stop.violation for stop in run.events(node, Stopped, booted, at_ns)), None
@@ -278,6 +305,7 @@ class NodeDiagnoser:
         # The explanations below apply only if an assertion about the log stopped the node.
         if not source or violation is None:
             return NO_DIAGNOSIS
+
         index, term = run.last_entry(node, at_ns)
         for snapshot in run.events(node, SnapshotInstalled, booted, at_ns):
             if run.events(node, Persisted, snapshot.at + 1, at_ns) and term < snapshot.term:
@@ -288,6 +316,7 @@ class NodeDiagnoser:
                     f" with entry {index} of term {term}"
                 )
                 return Diagnosis(message, (node,), snapshot.at, RULE_SNAPSHOT_REPLACES_LOG)
+
         their_index, their_term = run.last_entry(source, at_ns)
         role = run.role(node, at_ns).replace("_", "-")
         who = node if role in {"follower", ""} else f"{node}, a {role},"

@@ -63,7 +63,7 @@ def routes_from_attempts(
     entries = _describe_acks(traces, writes)
     routes: dict[int, str] = {}
     for index, op_attempts in attempts.items():
-        hops = (f"{each.node} {each.answer or 'gives no answer'}" for each in op_attempts)
+        hops = (f"{attempt.node} {attempt.answer or 'gives no answer'}" for attempt in op_attempts)
         routes[index] = "; ".join(filter(None, (" → ".join(hops), entries.get(index))))
     return routes
 

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection
+from collections.abc import Collection, Iterable
 from typing import Final
 
 from hearsay.analysis.diagnosis.diagnosis import NO_DIAGNOSIS, Diagnosis
@@ -53,33 +53,32 @@ def diagnose_no_leader(
     ``nodes`` are those that the anomaly blames for the lack of a leader; ``skewed`` are those with
     a wrong clock.
     """
-    candidates = {}
-    for node in run.traces.keys() - skewed:
-        roles = run.timeline.roles[node]
-        first = max(sum(point.at <= since_ns for point in roles) - 1, 0)
-        if times := [p.at for p in roles[first:] if p.at <= until_ns and "candidate" in p.value]:
-            candidates[node] = times[0]
+    candidates = _candidates(run, run.traces.keys() - skewed, since_ns, until_ns)
     if not candidates:
         message = (
             f"no node started an election from {format_seconds(since_ns)}"
             f" to {format_seconds(until_ns)}"
         )
         return NO_DIAGNOSIS if skewed else Diagnosis(message, at=since_ns, rule=RULE_CAMPAIGN)
+
     began = min(candidates.values())
     message = f"{format_nodes(candidates)} tried to get elected from {format_seconds(began)} on"
-    voters = max(
-        (len(e.members) for n in candidates for e in run.events(n, Booted, 0, until_ns)), default=0
-    )
+    boots = (boot for node in candidates for boot in run.events(node, Booted, 0, until_ns))
+    voters = max((len(boot.members) for boot in boots), default=0)
     if votes := _votes(run, candidates, since_ns, until_ns):
-        # The last election may still have been running.
-        term, best = max(sorted(votes)[:-1] or votes, key=lambda each: len(votes[each]))
+        # The last election may still have been running, so it counts only if it is the only one.
+        elections = sorted(votes)[:-1] or list(votes)
+        term, best = max(elections, key=lambda election: len(votes[election]))
         tally = f"{len(votes[term, best])} of {voters} votes"
-        if 2 * len(votes[term, best]) > voters and term < max(votes)[0]:
+        has_majority = 2 * len(votes[term, best]) > voters
+        last_term, _ = max(votes)
+        if has_majority and term < last_term:
             message += f". {best} received {tally} in term {term}, but did not become leader"
             return Diagnosis(message, (best,), began, RULE_MAJORITY_WINS)
         terms = format_count(len({term for term, _ in votes}), "term")
         message += f", in {terms}, but no candidate got more than {tally}"
         return Diagnosis(message, tuple(sorted(candidates)), began)
+
     message += ", but never got beyond asking for pre-votes"
     if 2 * len(candidates) > voters:
         return Diagnosis(
@@ -89,12 +88,30 @@ def diagnose_no_leader(
             RULE_MAJORITY_WINS,
         )
     # A node that has lost its disk must not start an election.
-    wiped = {
-        n for n in nodes for boot in run.events(n, Booted, 0, until_ns)[-1:] if boot.recovering
-    }
+    wiped = {node for node in nodes if _last_boot_was_recovering(run, node, until_ns)}
     if idle := tuple(node for node in nodes if node not in candidates and node not in wiped):
         return Diagnosis(f"only {message}", idle, since_ns, RULE_CAMPAIGN)
     return Diagnosis(f"only {message}", at=began)
+
+
+def _candidates(
+    run: ClusterTraces, nodes: Iterable[str], since_ns: int, until_ns: int
+) -> dict[str, int]:
+    """Map each node that was a (pre-)candidate in [since, until] to when it first became one."""
+    candidates: dict[str, int] = {}
+    for node in nodes:
+        roles = run.timeline.roles[node]
+        # Begin with the role that the node already had at ``since_ns``.
+        first = max(sum(role.at <= since_ns for role in roles) - 1, 0)
+        for role in roles[first:]:
+            if role.at <= until_ns and "candidate" in role.value:
+                candidates.setdefault(node, role.at)
+    return candidates
+
+
+def _last_boot_was_recovering(run: ClusterTraces, node: str, until_ns: int) -> bool:
+    boots = run.events(node, Booted, 0, until_ns)
+    return bool(boots) and boots[-1].recovering
 
 
 def _votes(
@@ -124,20 +141,32 @@ def diagnose_lag(
     followers = [node for node in nodes if node != leader and run.timeline.logs.get(node)]
     for node in followers:
         if run.last_entry(node, until_ns) != run.last_entry(leader, until_ns):
-            last = last_change_ns(run.timeline.logs[node], until_ns)
-            causes = (
-                _diagnose_failed_pulls(run, node, max(last, healed_ns), until_ns),
-                diagnose_source_cycle(run, node, healed_ns, until_ns),
-                _diagnose_stuck_pull(run, node, healed_ns, until_ns),
-            )
-            idle = Diagnosis(f"{node} has received no entry since {format_seconds(last)}")
-            if is_recent(last, healed_ns, until_ns):
-                return idle
-            return next((found for found in causes if found.description), idle)
-    if not followers:
-        return NO_DIAGNOSIS
+            return _diagnose_lagging_node(run, node, healed_ns, until_ns)
+    return _describe_catching_up(run, followers, leader, until_ns) if followers else NO_DIAGNOSIS
+
+
+def _diagnose_lagging_node(
+    run: ClusterTraces, node: str, healed_ns: int, until_ns: int
+) -> Diagnosis:
+    last_ns = last_change_ns(run.timeline.logs[node], until_ns)
+    idle = Diagnosis(f"{node} has received no entry since {format_seconds(last_ns)}")
+    if is_recent(last_ns, healed_ns, until_ns):
+        return idle
+
+    causes = (
+        _diagnose_failed_pulls(run, node, max(last_ns, healed_ns), until_ns),
+        diagnose_source_cycle(run, node, healed_ns, until_ns),
+        _diagnose_stuck_pull(run, node, healed_ns, until_ns),
+    )
+    return next((found for found in causes if found.description), idle)
+
+
+def _describe_catching_up(
+    run: ClusterTraces, followers: Collection[str], leader: str, until_ns: int
+) -> Diagnosis:
+    """Say since when ``leader`` has led, and since when its ``followers`` have had its log."""
     *_, leadership = (
-        one for one in run.timeline.leaderships if one.node == leader and one.since_ns <= until_ns
+        led for led in run.timeline.leaderships if led.node == leader and led.since_ns <= until_ns
     )
     caught_up_ns = max(
         leadership.since_ns,
@@ -162,9 +191,10 @@ def _diagnose_failed_pulls(
     failed = run.events(node, PullFailed, since_ns, until_ns)
     if len(failed) < 2:  # A single failed pull may date from before the source got the entries.
         return NO_DIAGNOSIS
-    if refusals := [each for each in failed if each.answered]:
+
+    if refusals := [pull for pull in failed if pull.answered]:
         source, at_ns = refusals[0].source, refusals[0].at
-        count = sum(each.source == source for each in refusals)
+        count = sum(pull.source == source for pull in refusals)
         prefix = (
             f"from {format_seconds(at_ns)} on,"
             f" {source} replied {format_times(count)} to {node} that their logs differ"
@@ -180,7 +210,8 @@ def _diagnose_failed_pulls(
             )
             return Diagnosis(message, (node,), at_ns, RULE_ROLL_BACK)
         return NO_DIAGNOSIS
-    sources = tuple(sorted({each.source for each in failed}))
+
+    sources = tuple(sorted({pull.source for pull in failed}))
     lag = max(run.last_entry(source, failed[0].at)[0] for source in sources) - index
     backlog = f". It was {format_count(lag, 'entry')} behind" if lag > 0 else ""
     return Diagnosis(
@@ -198,20 +229,21 @@ def _diagnose_stuck_pull(run: ClusterTraces, node: str, healed_ns: int, until_ns
     source = run.source(node, until_ns)
     index, term = run.last_entry(node, until_ns)
     # The timeline has (index, term), but logs compare by term first.
-    ahead = [p.at for p in run.timeline.logs.get(source, ()) if p.value[::-1] > (term, index)]
+    source_log = run.timeline.logs.get(source, ())
+    ahead = [point.at for point in source_log if point.value[::-1] > (term, index)]
     if not ahead:
         return NO_DIAGNOSIS
+
     chosen_ns = last_change_ns(run.timeline.sources[node], until_ns)
     appended_ns = last_change_ns(run.timeline.logs[node], until_ns)
     since_ns = max(ahead[0], chosen_ns, appended_ns)
-    was_follower = {run.role(node, at_ns) for at_ns in (max(since_ns, healed_ns), until_ns)} == {
-        "follower"
-    }
-    if not was_follower or is_recent(since_ns, healed_ns, until_ns):
+    roles = {run.role(node, max(since_ns, healed_ns)), run.role(node, until_ns)}
+    if roles != {"follower"} or is_recent(since_ns, healed_ns, until_ns):
+        return NO_DIAGNOSIS
+    if run.events(node, PullFailed, since_ns, until_ns):
         return NO_DIAGNOSIS
     # The node may be receiving a snapshot: traces do not show a transfer in progress.
-    snapshots = run.events(source, SnapshotTaken, 0, until_ns)
-    if run.events(node, PullFailed, since_ns, until_ns) or any(s.index > index for s in snapshots):
+    if any(taken.index > index for taken in run.events(source, SnapshotTaken, 0, until_ns)):
         return NO_DIAGNOSIS
     return Diagnosis(
         f"{node} has received no entry from {source} since {format_seconds(since_ns)},"
@@ -232,21 +264,23 @@ def diagnose_source_cycle(run: ClusterTraces, node: str, since_ns: int, at_ns: i
     path = [node]
     while (source := run.source(path[-1], at_ns)) and source not in path:
         path.append(source)
-    if source != node or any(run.role(each, at_ns) != "follower" for each in path):
+    if source != node or any(run.role(member, at_ns) != "follower" for member in path):
         return NO_DIAGNOSIS
+
     closed_ns, last = max(
-        (last_change_ns(run.timeline.sources[each], at_ns), each) for each in path
+        (last_change_ns(run.timeline.sources[member], at_ns), member) for member in path
     )
     # The node that closed the cycle did no wrong if its source was ahead of it. The cycle may not
     # even be real, since a trace does not say when a node stops pulling.
-    own, source_last = (
-        run.last_entry(each, closed_ns)[::-1] for each in (last, run.source(last, at_ns))
-    )
-    if source_last > own or 4 * (at_ns - closed_ns) < at_ns - since_ns:
+    own = run.last_entry(last, closed_ns)
+    of_source = run.last_entry(run.source(last, at_ns), closed_ns)
+    if of_source[::-1] > own[::-1]:  # These are (index, term), but logs compare by term first.
+        return NO_DIAGNOSIS
+    if 4 * (at_ns - closed_ns) < at_ns - since_ns:
         return NO_DIAGNOSIS
     if any(
-        run.events(each, kind, closed_ns + 1, at_ns)
-        for each in path
+        run.events(member, kind, closed_ns + 1, at_ns)
+        for member in path
         for kind in (Booted, PullFailed)
     ):
         return NO_DIAGNOSIS

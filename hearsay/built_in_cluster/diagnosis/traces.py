@@ -29,12 +29,14 @@ class ClusterTraces:
     def events(self, node: str, kind: type[E], since_ns: int, until_ns: int) -> list[E]:
         """Return the events of one kind that ``node`` recorded in [since, until]."""
         trace = self.traces.get(node, ())
-        return [e for e in trace if isinstance(e, kind) and since_ns <= e.at <= until_ns]
+        return [
+            event for event in trace if isinstance(event, kind) and since_ns <= event.at <= until_ns
+        ]
 
     def events_before(self, node: str, event: NodeEvent) -> Sequence[NodeEvent]:
         """Return the part of the trace of ``node`` before ``event``, by position, not by time."""
         trace = self.traces[node]
-        return trace[: next(position for position, each in enumerate(trace) if each is event)]
+        return trace[: next(position for position, other in enumerate(trace) if other is event)]
 
     def last_entry(self, node: str, at_ns: int) -> tuple[int, int]:
         """Return (index, term) of the last entry in the log of ``node``; (0, 0) if it has none."""
@@ -63,9 +65,9 @@ def replay_log(events: Iterable[NodeEvent]) -> dict[int, int]:
             case Appended(index=index, term=term):
                 log[index] = term
             case Truncated(from_index=index):
-                log = {each: term for each, term in log.items() if each < index}
+                log = {kept: term for kept, term in log.items() if kept < index}
             case Booted(last_index=index, last_term=term) if log.get(index) == term:
-                log = {each: term for each, term in log.items() if each <= index}
+                log = {kept: term for kept, term in log.items() if kept <= index}
             case (
                 Booted(last_index=index, last_term=term) | SnapshotInstalled(index=index, term=term)
             ) if log.get(index) != term:

@@ -103,6 +103,7 @@ class TraceDiagnoser:
             found = self._node_diagnoser.explain(anomaly)
             is_unexplained_outage = anomaly.span is not None and not found.description
             return diagnose_by_faults(self._history, anomaly) if is_unexplained_outage else found
+
         count = len(self._history.ops)
         ops = [self._history.op(index) for index in anomaly.evidence if index < count]
         describer = OpDescriber(time_formatter_for(ops))
@@ -113,14 +114,15 @@ class TraceDiagnoser:
         answered = [op for op in ops if isinstance(op.outcome, Ok)]
         if (culprit := culprit_of(anomaly, answered)) is None:
             return NO_DIAGNOSIS
+
         entries = [self._entries[op.index] for op in ops if op.index in self._entries]
         entries.sort(key=lambda entry: entry.index, reverse=True)
         # A transaction that only reads has an entry too, but nothing is lost with it.
-        for entry in (
-            it for it in entries if any(type(s) is not Read for s in steps_of(it.op.call))
-        ):
+        writing = (entry for entry in entries if not _only_reads(entry.op))
+        for entry in writing:
             if (found := self._diagnose_lost_write(entry, describer)) is not NO_DIAGNOSIS:
                 return found
+
         if anomaly.cycle:  # No single answer is wrong.
             return NO_DIAGNOSIS
         if (found := self._diagnose_double_apply(anomaly, entries, describer)) is not NO_DIAGNOSIS:
@@ -140,11 +142,11 @@ class TraceDiagnoser:
             if not isinstance(op.outcome, Failed) or not self._attempts.get(op.index):
                 continue
             suspects = self._suspect_attempts(op)
-            refused = [each for each in suspects if each.returned is not None]
+            refused = [attempt for attempt in suspects if attempt.returned is not None]
             reasons = " and ".join(dict.fromkeys(map(_describe_failure, suspects)))
             return Diagnosis(
                 f"{describer.brief_noun_phrase(op)} took effect, although {reasons}",
-                tuple(dict.fromkeys(each.node for each in refused)),
+                tuple(dict.fromkeys(attempt.node for attempt in refused)),
                 refused[-1].returned if refused else suspects[-1].departed,
                 "" if refused else RULE_DEFINITE_FAILURE,
             )
@@ -159,20 +161,21 @@ class TraceDiagnoser:
         sent = self._attempts[op.index]
         if (origin := self._origin_of(op)) is not None:
             leader, appended_at = origin
-            sent = [each for each in sent if each.departed <= appended_at] or sent
-            sent = [each for each in sent if each.node == leader] or sent
+            sent = [attempt for attempt in sent if attempt.departed <= appended_at] or sent
+            sent = [attempt for attempt in sent if attempt.node == leader] or sent
+
         to_leaders = []
-        for each in sent:
+        for attempt in sent:
             # An unanswered request may have arrived at any time until its operation ended.
-            state = self._state_of(replace(each, returned=each.returned or op.completed))
+            state = self._state_of(replace(attempt, returned=attempt.returned or op.completed))
             if state is None or state.may_lead:
-                to_leaders.append(each)
-        return to_leaders or [each for each in sent if each.returned is None] or sent
+                to_leaders.append(attempt)
+        return to_leaders or [attempt for attempt in sent if attempt.returned is None] or sent
 
     def _origin_of(self, op: Op) -> tuple[str, int] | None:
         """Return the node that first appended an applied entry of ``op``, and when, if known."""
         sessions = {
-            describe_session(*it) for it, index in self._writes.items() if index == op.index
+            describe_session(*write) for write, index in self._writes.items() if index == op.index
         }
         copies = [
             (event.at, node)
@@ -182,6 +185,7 @@ class TraceDiagnoser:
             and event.session in sessions
             and event.term in self._applied.get(event.index, ())
         ]
+        # The first copy is the leader's, but a wrong clock hides which one is the first.
         if not copies or any(node in self._node_diagnoser.skewed_nodes for _, node in copies):
             return None
         appended_at, node = min(copies)
@@ -233,7 +237,11 @@ class TraceDiagnoser:
             return NO_DIAGNOSIS
         entry, trace = appends[0], self._traces[appends[0].node]
         # Copies of one request have the same digest, wherever they stand in the log.
-        digests = {(e.index, e.term): e.digest for e in trace if isinstance(e, Appended)}
+        digests = {
+            (event.index, event.term): event.digest
+            for event in trace
+            if isinstance(event, Appended)
+        }
         own = digests.get((entry.index, entry.term))
         copies: dict[int, int] = {}
         for event in trace:
@@ -282,8 +290,8 @@ class TraceDiagnoser:
 
     def _answered_attempt(self, op: Op) -> Attempt | None:
         """Return the client's last attempt at ``op`` if it got a result, else ``None``."""
-        last = next(iter(self._attempts.get(op.index, ())[-1:]), None)
-        return None if last is None or last.answer != ANSWERED else last
+        attempts = self._attempts.get(op.index)
+        return attempts[-1] if attempts and attempts[-1].answer == ANSWERED else None
 
     def _state_of(self, attempt: Attempt) -> _State | None:
         """Return the state of a node when the request ``attempt`` was sent to it, if known."""
@@ -291,23 +299,12 @@ class TraceDiagnoser:
             return None
         if attempt.node in self._node_diagnoser.skewed_nodes:
             return None
-        applied, role, term = 0, "follower", 0
-        for event in self._traces[attempt.node]:
-            if event.at > attempt.returned:
-                break
-            if event.at > attempt.departed:
-                if isinstance(event, Booted | RoleChanged):
-                    return _State(applied, "")
-                continue
-            match event:
-                case Booted(snapshot_index=index):
-                    applied, role = index, "follower"
-                case Applied(index=index) | SnapshotInstalled(index=index):
-                    applied = index
-                case RoleChanged(role=role, term=term):
-                    pass
-                case _:
-                    pass
+
+        applied, role, term = _replay_state(
+            self._traces[attempt.node], attempt.departed, attempt.returned
+        )
+        if not role:
+            return _State(applied, "")
         if role != "leader":
             return _State(applied, f"a {role.replace('_', '-')}", may_lead=False)
         newest = self._node_diagnoser.leader(attempt.departed)
@@ -315,6 +312,33 @@ class TraceDiagnoser:
             return _State(applied, f"the leader of term {term}")
         by_then = f"{newest.node} was already the leader of term {newest.term}"
         return _State(applied, f"the deposed leader of term {term} ({by_then})")
+
+
+def _only_reads(op: Op) -> bool:
+    return all(type(step) is Read for step in steps_of(op.call))
+
+
+def _replay_state(
+    trace: Sequence[NodeEvent], sent_ns: int, returned_ns: int
+) -> tuple[int, str, int]:
+    """Return the applied index, the role and the term that a node had at ``sent_ns``.
+
+    The role is "" if the node restarted or changed its role before ``returned_ns``.
+    """
+    applied, role, term = 0, "follower", 0
+    for event in trace:
+        if event.at > returned_ns:
+            break
+        if event.at > sent_ns:
+            if isinstance(event, Booted | RoleChanged):
+                return applied, "", term
+        elif isinstance(event, Booted):
+            applied, role = event.snapshot_index, "follower"
+        elif isinstance(event, Applied | SnapshotInstalled):
+            applied = event.index
+        elif isinstance(event, RoleChanged):
+            role, term = event.role, event.term
+    return applied, role, term
 
 
 def _describe_failure(attempt: Attempt) -> str:

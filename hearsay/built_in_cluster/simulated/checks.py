@@ -58,9 +58,9 @@ def _followers_check(
         return None  # In a star, a node that cannot reach the leader gets nothing.
 
     header = events[0] if events else None
-    guarantee = (
-        Guarantee.of(header, Roles.of(list(traces))) if type(header) is JournalHeader else None
-    )
+    if type(header) is not JournalHeader:
+        return None
+    guarantee = Guarantee.of(header, Roles.of(list(traces)))
     if guarantee is None:
         return None
     periods = long_periods(events, guarantee)

@@ -81,7 +81,7 @@ def find_step(plan: SimulatedPlan, anomaly: Anomaly) -> tuple[StepId, str] | Non
     """Return the step to blame for ``anomaly``, and words that say why; ``None`` if none is."""
     recorder = _Tracer(anomaly.until or anomaly.at or 0)
     simulated = recorder.simulate(plan)
-    return next(_suspects(recorder.steps[::-1], anomaly, simulated), None)
+    return next(_Suspects(recorder.steps[::-1], anomaly, simulated).by_certainty(), None)
 
 
 def debug(plan: SimulatedPlan, step: StepId) -> None:
@@ -90,34 +90,66 @@ def debug(plan: SimulatedPlan, step: StepId) -> None:
         _Tracer(step.at_ns, stop_at=step).simulate(plan)
 
 
-def _suspects(
-    latest_first: Sequence[RecordedStep], anomaly: Anomaly, simulated: SimulationResult
-) -> Iterator[tuple[StepId, str]]:
-    """Yield the steps that may have caused ``anomaly``, the most certain one first."""
+@dataclass(frozen=True, slots=True)
+class _Suspects:
+    """Finds the steps that may have caused ``anomaly``, each with words that say why."""
 
-    def between(since_ns: int, until_ns: int) -> Iterator[RecordedStep]:
-        return (step for step in latest_first if since_ns <= step.id.at_ns <= until_ns)
+    latest_first: Sequence[RecordedStep]
+    anomaly: Anomaly
+    simulated: SimulationResult
 
-    at_ns = anomaly.at or 0
-    for step in latest_first:
-        if step.broken is not None:
-            yield step.id, f"the step that fails the audit '{step.broken.title}'"
-    for death in (event for event in simulated.events if isinstance(event, NodeDied)):
-        for step in between(0, death.time):
-            if step.error is not None and death.status.endswith(f": {step.error}"):
-                yield step.id, f"the step in which {death.node} raises {type(step.error).__name__}"
-    for node, event in sorted(anomaly.node_events, key=lambda it: it[1].at)[-1:]:
-        for step in between(0, event.at):
-            if step.node == node and replace(event, at=UNSTAMPED) in step.events:
-                yield step.id, f"the step in which {node} breaks the invariant '{anomaly.kind}'"
-    ops = map(simulated.history().op, anomaly.evidence)
-    if op := culprit_of(anomaly, [op for op in ops if op.completed != FOREVER]):
-        for step in between(op.invoked, min(op.completed, at_ns)):
-            if f"p{op.process}" in step.targets:
-                yield step.id, f"the step in which {step.node} answers op {op.index}"
-    for step in between(0, at_ns):
-        if step.node in anomaly.nodes and (step.events or step.targets):
-            yield step.id, f"the last action of {step.node}, since no single step is proven wrong"
+    def by_certainty(self) -> Iterator[tuple[StepId, str]]:
+        """Yield all suspects, the most certain one first."""
+        yield from self._failed_audits()
+        yield from self._fatal_errors()
+        yield from self._broken_invariant()
+        yield from self._wrong_answer()
+        yield from self._last_actions()
+
+    def _failed_audits(self) -> Iterator[tuple[StepId, str]]:
+        for step in self.latest_first:
+            if step.broken is not None:
+                yield step.id, f"the step that fails the audit '{step.broken.title}'"
+
+    def _fatal_errors(self) -> Iterator[tuple[StepId, str]]:
+        deaths = (event for event in self.simulated.events if isinstance(event, NodeDied))
+        for death in deaths:
+            for step in self._between(0, death.time):
+                if step.error is not None and death.status.endswith(f": {step.error}"):
+                    error = type(step.error).__name__
+                    yield step.id, f"the step in which {death.node} raises {error}"
+
+    def _broken_invariant(self) -> Iterator[tuple[StepId, str]]:
+        """Yield the step that made the last event of the anomaly's proof."""
+        if not self.anomaly.node_events:
+            return
+
+        # Of several events at the same instant, take the last one.
+        node, event = max(reversed(self.anomaly.node_events), key=lambda cited: cited[1].at)
+        unstamped = replace(event, at=UNSTAMPED)  # The event got its time only after the step.
+        for step in self._between(0, event.at):
+            if step.node == node and unstamped in step.events:
+                kind = self.anomaly.kind
+                yield step.id, f"the step in which {node} breaks the invariant '{kind}'"
+
+    def _wrong_answer(self) -> Iterator[tuple[StepId, str]]:
+        ops = map(self.simulated.history().op, self.anomaly.evidence)
+        culprit = culprit_of(self.anomaly, [op for op in ops if op.completed != FOREVER])
+        if culprit is None:
+            return
+
+        for step in self._between(culprit.invoked, min(culprit.completed, self.anomaly.at or 0)):
+            if f"p{culprit.process}" in step.targets:
+                yield step.id, f"the step in which {step.node} answers op {culprit.index}"
+
+    def _last_actions(self) -> Iterator[tuple[StepId, str]]:
+        for step in self._between(0, self.anomaly.at or 0):
+            if step.node in self.anomaly.nodes and (step.events or step.targets):
+                why = f"the last action of {step.node}, since no single step is proven wrong"
+                yield step.id, why
+
+    def _between(self, since_ns: int, until_ns: int) -> Iterator[RecordedStep]:
+        return (step for step in self.latest_first if since_ns <= step.id.at_ns <= until_ns)
 
 
 class _Tracer:
@@ -154,6 +186,7 @@ class _Tracer:
             return self._in_audit
         if self._is_auditing or not _is_step(frame):
             return None
+
         self._counts[now, code] += 1
         step = RecordedStep(StepId(now, code, self._counts[now, code]))
         if step.id == self._stop_at:
@@ -170,9 +203,12 @@ class _Tracer:
         return frame.f_trace
 
     def _audited_step(self, audit: Audit) -> RecordedStep:
-        recent = [it for it in self.steps if it.id.at_ns == self._scheduler.now]
-        named = [it for it in recent if it.id.code.co_qualname == _AUDITED_FUNCTIONS.get(audit)]
-        return (named or [it for it in recent if not it.is_helper] or self.steps)[-1]
+        recent = [step for step in self.steps if step.id.at_ns == self._scheduler.now]
+        named = [
+            step for step in recent if step.id.code.co_qualname == _AUDITED_FUNCTIONS.get(audit)
+        ]
+        without_helpers = [step for step in recent if not step.is_helper]
+        return (named or without_helpers or self.steps)[-1]
 
     def _in_step(
         self, step: RecordedStep, frame: FrameType, event: str, value: Any
@@ -210,8 +246,10 @@ class _Tracer:
 
 
 def _is_step(frame: FrameType) -> bool:
-    def is_in(package: str, it: FrameType | None) -> bool:
-        return it is not None and it.f_globals.get("__name__", "").startswith(f"{package}.")
+    """Return whether ``frame`` is a call from the simulator into the cluster's own code."""
+
+    def is_in(package: str, call: FrameType | None) -> bool:
+        return call is not None and call.f_globals.get("__name__", "").startswith(f"{package}.")
 
     return (
         is_in(simulation.__name__, frame.f_back)

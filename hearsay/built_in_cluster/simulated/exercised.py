@@ -4,20 +4,30 @@ from __future__ import annotations
 
 from collections.abc import Callable, Mapping, Sequence
 from itertools import pairwise
-from typing import Any, Final
+from typing import Any, Final, NamedTuple
 
 from hearsay.histories.cluster import trace
 
-_COUNTED: Final[Mapping[str, tuple[type[trace.TraceEvent], Callable[[Any], bool]]]] = {
-    "elections": (trace.RoleChanged, lambda it: it.role == "leader"),
-    "rollbacks": (trace.Truncated, lambda _: True),
-    "snapshots taken": (trace.SnapshotTaken, lambda _: True),
-    "snapshots installed": (trace.SnapshotInstalled, lambda _: True),
-    "recoveries from disk": (trace.Booted, lambda it: it.last_index > 0),
-    "recoveries from peers": (trace.Booted, lambda it: it.recovering),
-    "membership changes": (trace.MembershipChanged, lambda it: it.index > 0),
+
+class _Counted(NamedTuple):
+    """The events of type ``kind`` for which ``matches`` is true."""
+
+    kind: type[trace.TraceEvent]
+    matches: Callable[[Any], bool] = lambda _: True
+
+
+_COUNTED: Final[Mapping[str, _Counted]] = {
+    "elections": _Counted(trace.RoleChanged, lambda change: change.role == "leader"),
+    "rollbacks": _Counted(trace.Truncated),
+    "snapshots taken": _Counted(trace.SnapshotTaken),
+    "snapshots installed": _Counted(trace.SnapshotInstalled),
+    "recoveries from disk": _Counted(trace.Booted, lambda boot: boot.last_index > 0),
+    "recoveries from peers": _Counted(trace.Booted, lambda boot: boot.recovering),
+    "membership changes": _Counted(trace.MembershipChanged, lambda change: change.index > 0),
     # The gateway names its sessions so, and gets all answers to its writes by AckEntriesRPC.
-    "acknowledgements to gateways": (trace.Answered, lambda it: it.client.startswith("gateway-")),
+    "acknowledgements to gateways": _Counted(
+        trace.Answered, lambda answer: answer.client.startswith("gateway-")
+    ),
 }
 
 

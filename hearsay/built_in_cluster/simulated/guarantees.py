@@ -73,7 +73,7 @@ def stall_max_s(plan: SimulatedPlan) -> float | None:
     """
     limits = guarantees_of(plan.simulation).time_limits
     # A simulated node has only one clock, so its timers stand still when that is set back.
-    if limits is None or any(is_clock_jump(kind_of(it.fault)) for it in plan.schedule.steps):
+    if limits is None or any(is_clock_jump(kind_of(step.fault)) for step in plan.schedule.steps):
         return None
     return round((limits.step_down_ns + limits.election_ns + limits.commit_ns) / SECOND, 1)
 

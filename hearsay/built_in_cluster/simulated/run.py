@@ -161,6 +161,7 @@ def simulate(
             parts=mutant.parts,
             make_network=make_network,
         )
+
     driver = make_driver(
         options,
         workload,
@@ -201,6 +202,7 @@ def simulate(
         cluster.auditor.on_violation = executor.stop
         cluster.scheduler.call_at(audit_until_ns, lambda _: executor.stop())
     observe(cluster)
+
     with mutant.planted():
         executor.run()
     if driver.user_error is not None:

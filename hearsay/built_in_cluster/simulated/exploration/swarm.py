@@ -9,9 +9,9 @@ from __future__ import annotations
 
 import math
 import random
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from dataclasses import replace
-from typing import Final
+from typing import Any, Final
 
 from msgspec import structs
 
@@ -100,7 +100,9 @@ ENCODING_SHARE: Final = 0.1
 """The share of the runs in which all messages pass the codec, which makes a run slower."""
 
 LARGE_ENTRIES_SHARE: Final = 0.1
+"""The share of the runs in which some entries are large."""
 DISTANT_SHARE: Final = 0.1
+"""The share of the runs in which a round trip takes nearly an election time-out."""
 
 SNAPSHOT_BYTES_MAX: Final = 200_000
 """The size of a large snapshot of small entries: sessions keep the long lists that they read."""
@@ -135,6 +137,30 @@ def sample_plan(
     for option in OPTIONS.values():
         if option.only_live and given.get(option.field):
             raise BadOption(f"--{option.name}", "simulated runs do not have this option")
+
+    draft = _sample_draft(seed)
+    # The user's options are applied after this, so that they do not change what is sampled.
+    if adjust is not None:
+        draft = adjust(draft)
+    else:
+        queue_limits = _sample_queue_limits(derive_rng(seed, "swarm", "queues"))
+        draft = replace(draft, node=draft.node | queue_limits)
+        draft = _sample_size_and_distance(derive_rng(seed, "swarm", "scale"), draft)
+    draft = _allow_for_snapshots(_fit_to_load(draft))
+
+    fixed = {name: value for name, value in given.items() if value is not None}
+    options = _run_options(seed, draft, fixed, objects)
+    schedule = plan_faults(options, SIMULATED_FAULTS, timing=draft.pace, leader_first=False)
+    if "reads" not in fixed and any(breaks_leases(step.fault) for step in schedule.steps):
+        options = structs.replace(options, reads=Consistency.LINEARIZABLE.value)
+
+    simulation = _lift_batch_limits(options, _simulation_options(options, draft))
+    plan = SimulatedPlan(options=options, schedule=schedule, simulation=simulation, objects=objects)
+    may_extend = adjust is None and fixed.keys().isdisjoint({"time_s", "schedule"})
+    return _extend_hub(_extend_for_min_calls(plan, draft)) if may_extend else plan
+
+
+def _sample_draft(seed: int) -> PlanDraft:
     rng = derive_rng(seed, "swarm")
     # Everything is always sampled in the same order, so that setting one option changes no other.
     election_ms = sample_setting(rng, "election_timeout_ms")
@@ -151,6 +177,8 @@ def sample_plan(
         operation_timeout_ms=rng.choice((500, 1000, 1000, 3000)),
         reads=rng.choice((Consistency.LINEARIZABLE.value, Consistency.LEASE.value)),
     )
+
+    # A reliable run has no noise on its links, no stalls of its disks, and no rare events.
     reliable = rng.random() < 0.35
     node = _sample_node_settings(rng, election_ms)
     network = _sample_network(rng, election_ms, reliable=reliable)
@@ -170,42 +198,32 @@ def sample_plan(
         concurrent_faults=rng.choice((1, 1, 1, 2, 3)),
         encodes=rng.random() < ENCODING_SHARE,
     )
-    if has_large_drift:
-        draft = with_large_drift_bound(draft)
-    # The user's options are applied after this, so that they do not change what is sampled.
-    if adjust is not None:
-        draft = adjust(draft)
-    else:
-        draft = replace(
-            draft, node=draft.node | _sample_queue_limits(derive_rng(seed, "swarm", "queues"))
-        )
-        draft = _sample_size_and_distance(derive_rng(seed, "swarm", "scale"), draft)
-    draft = _allow_for_snapshots(_fit_to_load(draft))
-    fixed = {name: value for name, value in given.items() if value is not None}
+    return with_large_drift_bound(draft) if has_large_drift else draft
+
+
+def _run_options(
+    seed: int, draft: PlanDraft, fixed: Mapping[str, Any], objects: UserObjects
+) -> RunOptions:
+    """Return the sampled options with the ``fixed`` ones; raise ``BadInput`` if those are wrong."""
+    options = structs.replace(draft.options, **{"at_once": draft.concurrent_faults, **fixed})
     is_unsuitable = needs_plain_reads(fixed) and draft.options.workload not in PLAIN_READ_WORKLOADS
     if is_unsuitable and "workload" not in fixed:
-        fixed["workload"] = derive_rng(seed, "swarm", "reads").choice(PLAIN_READ_WORKLOADS)
-    options = structs.replace(draft.options, **{"at_once": draft.concurrent_faults, **fixed})
+        workload = derive_rng(seed, "swarm", "reads").choice(PLAIN_READ_WORKLOADS)
+        options = structs.replace(options, workload=workload)
     validate_options(options, BUGS)
     workload_of(options, objects)  # A wrong --option must show before any seed is simulated.
     refuse_message_limit(options)
+
     with_defaults = workload_of(structs.replace(options, workload_options={}), objects)
-    sampled_options = _sample_options(derive_rng(seed, "swarm", "options"), with_defaults)
-    options_chosen = (
-        sampled_options | draft.options.workload_options | fixed.get("workload_options", {})
-    )
-    options = structs.replace(options, workload_options=options_chosen)
+    sampled = _sample_options(derive_rng(seed, "swarm", "options"), with_defaults)
+    chosen = sampled | draft.options.workload_options | fixed.get("workload_options", {})
+    options = structs.replace(options, workload_options=chosen)
+
     options = options_for_schedule(options, SIMULATED_FAULTS)
     if fixed.keys().isdisjoint({"faults", "schedule"}):
         possible = tuple(kind for kind in options.faults if NODES_MIN[kind] <= options.nodes)
         options = _safe_for_leases(structs.replace(options, faults=possible))
-    schedule = plan_faults(options, SIMULATED_FAULTS, timing=draft.pace, leader_first=False)
-    if "reads" not in fixed and any(breaks_leases(step.fault) for step in schedule.steps):
-        options = structs.replace(options, reads=Consistency.LINEARIZABLE.value)
-    simulation = _lift_batch_limits(options, _simulation_options(options, draft))
-    plan = SimulatedPlan(options=options, schedule=schedule, simulation=simulation, objects=objects)
-    may_extend = adjust is None and fixed.keys().isdisjoint({"time_s", "schedule"})
-    return _extend_hub(_extend_for_min_calls(plan, draft)) if may_extend else plan
+    return options
 
 
 def _simulation_options(options: RunOptions, draft: PlanDraft) -> ClusterOptions:
@@ -420,6 +438,8 @@ def _extend_for_min_calls(plan: SimulatedPlan, draft: PlanDraft) -> SimulatedPla
     missing_ns = int(FAULT_FREE_CALLS_MIN * call_ns) - usable_ns
     if missing_ns <= 0:
         return plan
+
+    # The last period that counts is the one that grows, and it may not even cover its deduction.
     missing_ns += max(0, lost_ns - counted[-1])
     if is_blocking:
         steps = tuple(structs.replace(step, at_ns=step.at_ns + missing_ns) for step in steps)
@@ -432,9 +452,14 @@ def _extend_for_min_calls(plan: SimulatedPlan, draft: PlanDraft) -> SimulatedPla
 
 
 def _extend_hub(plan: SimulatedPlan) -> SimulatedPlan:
-    """Let the first constrained election outlast the stall that is allowed, or none could show."""
+    """Lengthen the first hub that isolates the leader, so that it outlasts the allowed stall.
+
+    Only the hub's center can then win an election.  If the fault ended sooner, a cluster that
+    fails to elect it would go unnoticed.
+    """
     allowed_s, steps = stall_max_s(plan), plan.schedule.steps
-    hub = next((it for it in steps if isinstance(it.fault, Hub) and it.fault.isolates_leader), None)
+    hubs = (step for step in steps if isinstance(step.fault, Hub) and step.fault.isolates_leader)
+    hub = next(hubs, None)
     if hub is None or allowed_s is None or allowed_s > HUB_EXTENSION_MAX_S:
         return plan
     extra_s = math.ceil(allowed_s) + 1
@@ -444,11 +469,11 @@ def _extend_hub(plan: SimulatedPlan) -> SimulatedPlan:
 
     steps = tuple(
         structs.replace(
-            it,
-            at_ns=it.at_ns + delay_ns(it.at_ns),
-            duration_ns=it.duration_ns + delay_ns(it.end_ns) - delay_ns(it.at_ns),
+            step,
+            at_ns=step.at_ns + delay_ns(step.at_ns),
+            duration_ns=step.duration_ns + delay_ns(step.end_ns) - delay_ns(step.at_ns),
         )
-        for it in steps
+        for step in steps
     )
     return replace(
         plan,

@@ -55,10 +55,12 @@ VARIANTS: Final = tuple(derive_rng(0, "variants").sample(_VARIANTS, len(_VARIANT
 _ALIKE: Final = ("partition", "slow", "lossy", "connections", "calls", "gossip-cut", "clock")
 # A slow close acts only through the kill that follows it, and the two take up a whole run.
 _SHARING: Final = tuple(
-    it for it in VARIANTS if without_variant(it) in _ALIKE and it != "connections:slow-close"
+    kind
+    for kind in VARIANTS
+    if without_variant(kind) in _ALIKE and kind != "connections:slow-close"
 )
 _CASES: Final = (
-    *((it,) for it in VARIANTS if it not in _SHARING),
+    *((kind,) for kind in VARIANTS if kind not in _SHARING),
     *(_SHARING[first : first + 2] for first in range(0, len(_SHARING), 2)),
 )
 CASES: Final = tuple(derive_rng(0, "cases").sample(_CASES, len(_CASES)))
@@ -69,7 +71,9 @@ turns in one run, which lets all variants fit into a short campaign.
 """
 
 _STATEFUL: Final = ("crash", "damage", "disk", "membership", "power", "transfer-cut")
-_REPEATED: Final = VARIANTS + 2 * tuple(it for it in VARIANTS if without_variant(it) in _STATEFUL)
+_REPEATED: Final = VARIANTS + 2 * tuple(
+    kind for kind in VARIANTS if without_variant(kind) in _STATEFUL
+)
 PAIRED: Final = tuple(derive_rng(0, "pairs").sample(_REPEATED, len(_REPEATED)))
 """The variants as pairs take them.
 
@@ -318,8 +322,8 @@ def degraded(seed: int, given: GivenOptions) -> SimulatedPlan:
     """Return the plan of a calm run in which sick nodes must not stop the others."""
     rng = derive_rng(seed, "degraded")
     scenario, sizes = SCENARIOS[seed % len(SCENARIOS)]
-    if (given.get("nodes") or max(sizes)) < min(sizes):
-        scenario = Degradations.sick_minority
+    if given.get("nodes") and given["nodes"] < min(sizes):
+        scenario = Degradations.sick_minority  # It adapts to the size of the cluster.
 
     def adjust(draft: PlanDraft) -> PlanDraft:
         node = {name: value for name, value in draft.node.items() if name not in _SMALL_SETTINGS}
@@ -431,10 +435,12 @@ def _dense_plan(
 ) -> SimulatedPlan:
     """Sample a run with ``faults`` and ``options``, unless the user has ``given`` others."""
     rng = derive_rng(seed, "ordered")
-    chosen = options | {"nodes": max(options.get("nodes", 3), *map(NODES_MIN.__getitem__, faults))}
+    nodes_needed = (NODES_MIN[kind] for kind in faults)
+    chosen = options | {"nodes": max(options.get("nodes", 3), *nodes_needed)}
     if given.get("schedule") is None:
         size = given.get("nodes") or chosen["nodes"]
         chosen["faults"] = tuple(kind for kind in dict.fromkeys(faults) if NODES_MIN[kind] <= size)
+
     # These two use what no other workload does: the deletion of keys, and the raw log.
     workload = rng.choice(("register", "register", "log", None, None, None))
     if workload is not None and given.get("workload") is None and "workload" not in options:
@@ -443,6 +449,7 @@ def _dense_plan(
             chosen["workload_options"] = {"deletes-percent": DELETES_PERCENT}
     if needs_plain_reads(given) and chosen.get("workload") not in PLAIN_READ_WORKLOADS:
         chosen.pop("workload", None)
+
     chosen |= {name: value for name, value in given.items() if value is not None}
     densify = partial(_densify, rng, election_ns, rng.choice(topologies))
     return sample_plan(seed, chosen, adjust=lambda draft: adjust(densify(draft)))
@@ -470,6 +477,7 @@ def _densify(
         node["log_keep"] = rng.choice((0, 0, 2, 15))
         node["snapshot_chunk_bytes"] = rng.choice((300, 1_000, 100_000))
     node |= _sample_small(rng, _SMALL_SETTINGS)
+
     # In some runs the disk is so fast that small writes run in the event loop.
     sync_ns = rng.choice((0, 0, 0, 0, Limits().quick_sync_max_ns))
     noise = LinkNoise(

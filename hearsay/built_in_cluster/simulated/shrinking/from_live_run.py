@@ -36,6 +36,7 @@ from hearsay.workloads.generators.scripted import script_of
 from hearsay.workloads.options import with_settings
 
 _SKEW_MAX_NS: Final = 3 * SECOND
+"""A live run's clock skew is cut down to this, in either direction."""
 
 
 def plan_from_live_run(run: RunDirectory, record: RunRecord) -> SimulatedPlan:
@@ -73,7 +74,7 @@ def _resolve_triggers(schedule: Schedule, events: Sequence[Event]) -> Schedule:
     *faults, healing = schedule.steps
     timed = without_triggers(faults, began, main_phase_start_ns(events))
     steps = [replace(step, fault=_to_simulated_fault(step.fault)) for step in timed]
-    return Schedule(steps=(*steps, heal_at(max([healing.at_ns, *(s.end_ns for s in steps)]))))
+    return Schedule(steps=(*steps, heal_at(max([healing.at_ns, *(step.end_ns for step in steps)]))))
 
 
 def _to_simulated_fault(fault: Fault) -> Fault:

@@ -63,6 +63,7 @@ from hearsay.worlds.make_run import make_run
 
 SEEDS_MIN: Final = 20
 SEEDS_MAX: Final = 200
+"""A test replays its plan with ``SEEDS_MIN`` to this many seeds; a rarer failure needs more."""
 TRIALS_MAX: Final = 40
 FAILURES_WANTED: Final = 4
 """To measure how often a plan fails, it gets ``TRIALS_MAX`` seeds, or until this many fail."""
@@ -143,7 +144,9 @@ class Regression(Struct, frozen=True, kw_only=True):
                 nothing, a fault never finds its leader, or some kind of call never succeeds. The
                 message has the verdict on such a run, which is kept in ``store``.
         """
-        untested, unserved = 0, _functions(it.call for it in self.calls if _must_succeed(it.call))
+        untested = 0
+        # Some replay must serve each of these functions, and show each of these hits.
+        unserved = _functions(step.call for step in self.calls if _must_succeed(step.call))
         missed = set(self.leader_hits)
         for plan in map(without_bug, self.replays()):
             simulated = simulate(plan)
@@ -156,6 +159,7 @@ class Regression(Struct, frozen=True, kw_only=True):
                 self._fail("did not pass", plan, store)
             if 2 * untested > self.seeds:
                 self._fail("tested nothing with most seeds", plan, store)
+
         if missed:
             number, role = min(missed)
             problem = (
@@ -164,6 +168,7 @@ class Regression(Struct, frozen=True, kw_only=True):
                 " delete the entry from leader_hits in the test's JSON file"
             )
             self._fail(problem, without_bug(next(self.replays())), store)
+
         if unserved:  # The faults may explain that, so the calls get a chance without them.
             calm = without_bug(replace(self, faults=(), leader_hits=(), final_reads=True).plan)
             calm = retime(calm, lambda time_ns: time_ns + ELECTION_MAX_NS)
@@ -204,10 +209,13 @@ def _served(history: History) -> set[str]:
 
 
 def _leader_hits(simulated: SimulationResult) -> set[tuple[int, str]]:
+    """Return the ``Regression.leader_hits`` of all faults in this run."""
     began = (event for event in simulated.events if isinstance(event, FaultBegan))
     hits = [event for event in began if event.leader in event.nodes]
-    return {(hit.fault, "leader") for hit in hits} | {
-        (hit.fault, "new leader") for last, hit in pairwise(hits) if hit.leader != last.leader
+    on_new_leader = (hit for last, hit in pairwise(hits) if hit.leader != last.leader)
+    return {
+        *((hit.fault, "leader") for hit in hits),
+        *((hit.fault, "new leader") for hit in on_new_leader),
     }
 
 
@@ -308,7 +316,13 @@ def pytest_file(regression: Regression, json_name: str, failure: Iterable[str] =
     The module loads the regression from a JSON file in its own directory. ``json_name`` is the name
     of that file.  Its docstring has the lines of ``failure``, the steps and the signature.
     """
-    lines = (*failure, "", *(f"    {it}" for it in regression.story), "", str(regression.failure))
+    lines = (
+        *failure,
+        "",
+        *(f"    {line}" for line in regression.story),
+        "",
+        str(regression.failure),
+    )
     # They may quote what a node has logged.
     text = "\n".join(repr(line)[1:-1].replace('"', "'") for line in lines).lstrip()
     name = regression.options.bug or f"seed_{regression.options.seed}"

@@ -93,12 +93,15 @@ class _Outline(NamedTuple):
 
     def is_kept_in(self, other: _Outline) -> bool:
         is_same = (self.signature, self.severity) == (other.signature, other.severity)
-        return is_same and self.rule in ("", other.rule) and self.has_cause <= other.has_cause
+        keeps_cause = other.has_cause or not self.has_cause
+        return is_same and self.rule in ("", other.rule) and keeps_cause
 
 
 def _outline(verdicts: Mapping[str, Verdict], ignored: Collection[Signature]) -> _Outline | None:
     """Return the outline of ``verdicts`` without the ``ignored`` anomalies, if others remain."""
-    found = {name: it for name, it in by_signature(verdicts).items() if name not in ignored}
+    found = {
+        name: anomalies for name, anomalies in by_signature(verdicts).items() if name not in ignored
+    }
     if not found:
         return None
     failure = failure_of(Invalid(tuple(sorted(chain(*found.values()), key=by_importance))))
@@ -140,8 +143,9 @@ class Shrinker:
         """
         self.best = plan
         self.trail: list[SimulatedPlan] = []
+        # Failures that rank above the requested one are ignored, so that it becomes the headline.
         self._ignored = tuple(
-            takewhile(lambda it: signature not in ("", str(it)), by_signature(verdicts))
+            takewhile(lambda found: signature not in ("", str(found)), by_signature(verdicts))
         )
         outline = _outline(verdicts, self._ignored)
         assert outline is not None, "the plan must show the failure"
@@ -304,13 +308,10 @@ class Shrinker:
             return
         # Some failures need a fault right after a call, and calls are faster without random delays.
         # So try shifting the faults.
-        shifts = (
-            FAULT_SHIFTS_MS
-            if count_steps(steady) <= FEW_STEPS and simpler.faults_of(steady)
-            else ()
-        )
-        if any(self.fails(simpler.shift_faults(steady, shift_ms * MS)) for shift_ms in shifts):
-            return
+        if count_steps(steady) <= FEW_STEPS and simpler.faults_of(steady):
+            for shift_ms in FAULT_SHIFTS_MS:
+                if self.fails(simpler.shift_faults(steady, shift_ms * MS)):
+                    return
         shrink_greedily(self.best, simpler.less_random_variants, self._differs_and_fails)
 
     def _drop_nodes(self) -> None:
@@ -322,12 +323,15 @@ class Shrinker:
     def _drop_triggers(self) -> None:
         faults = simpler.faults_of(self.best)
         if any(step.when is not None for step in faults):
-            began = {e.fault: e for e in self._run(self.best).events if isinstance(e, FaultBegan)}
+            events = self._run(self.best).events
+            began = {event.fault: event for event in events if isinstance(event, FaultBegan)}
             self.fails(simpler.with_faults(self.best, without_triggers(faults, began)))
 
     def _aim_faults(self) -> None:
         """Leave no target to chance. A role is better than a name, since it suits every seed."""
-        injections = [it for it in self._run(self.best).events if isinstance(it, FaultBegan)]
+        injections = [
+            event for event in self._run(self.best).events if isinstance(event, FaultBegan)
+        ]
         # The last one comes first, because aiming a fault changes the random targets after it.
         for began in reversed(injections):
             faults = list(simpler.faults_of(self.best))
@@ -362,10 +366,9 @@ class Shrinker:
     ) -> None:
         def fails(chosen: tuple[Item, ...]) -> bool:
             # A candidate that drops at least half of the items is worth trying with other seeds.
-            predicate = (
-                self.fails if len(chosen) * 2 > len(items(self.best)) else self.fails_with_some_seed
-            )
-            return predicate(with_items(self.best, chosen))
+            drops_half = 2 * len(chosen) <= len(items(self.best))
+            plan = with_items(self.best, chosen)
+            return self.fails_with_some_seed(plan) if drops_half else self.fails(plan)
 
         ddmin(items(self.best), fails)
 
@@ -401,8 +404,8 @@ class Shrinker:
             if comb(len(steps), size) > SUBSETS_MAX:
                 return
             for chosen in combinations(steps, size):
-                plan = simpler.with_calls(self.best, [c for c in chosen if c in calls])
-                plan = simpler.with_faults(plan, [f for f in chosen if f in faults])
+                plan = simpler.with_calls(self.best, [step for step in chosen if step in calls])
+                plan = simpler.with_faults(plan, [step for step in chosen if step in faults])
                 if self.fails_with_some_seed(plan):
                     return
 
@@ -411,8 +414,10 @@ class Shrinker:
             faults = simpler.faults_of(plan)
             for index, step in enumerate(faults):
                 for fault in simpler_faults(step.fault):
-                    one = replace(step, fault=fault)
-                    yield simpler.with_faults(plan, (*faults[:index], one, *faults[index + 1 :]))
+                    changed = replace(step, fault=fault)
+                    yield simpler.with_faults(
+                        plan, (*faults[:index], changed, *faults[index + 1 :])
+                    )
 
         self._shrink_greedily(variants, self.fails)
 
@@ -421,8 +426,8 @@ class Shrinker:
             calls = simpler.calls_of(plan)
             for index, scripted in enumerate(calls):
                 for call in simpler_calls(scripted.call):
-                    one = dataclasses.replace(scripted, call=call)
-                    yield simpler.with_calls(plan, (*calls[:index], one, *calls[index + 1 :]))
+                    changed = dataclasses.replace(scripted, call=call)
+                    yield simpler.with_calls(plan, (*calls[:index], changed, *calls[index + 1 :]))
 
         self._shrink_greedily(variants, self.fails)
         self.fails(simpler.normalize_names(self.best))
@@ -441,10 +446,11 @@ class Shrinker:
 
     def _round_times(self) -> None:
         """Round the times of calls and faults, wherever the run still fails afterwards."""
-        if any(
-            self.fails(simpler.round_times(self.best, u)) for u in (1000 * MS, 100 * MS, 10 * MS)
-        ):
-            return
+        for unit_ns in (1000 * MS, 100 * MS, 10 * MS):
+            if self.fails(simpler.round_times(self.best, unit_ns)):
+                return
+
+        # They cannot all be rounded at once, so try one after the other.
         index = 0
         while index < len(simpler.event_times_ns(self.best)):
             for unit_ns in (1000 * MS, 100 * MS, 10 * MS, MS):
@@ -484,12 +490,14 @@ def describe_steps(plan: SimulatedPlan, history: History) -> tuple[str, ...]:
         (step.at_ns, f"{step.fault.describe()}{_describe_duration(step.duration_ns)}")
         for step in simpler.faults_of(plan)
     ]
-    for worker in range(workers := plan.options.concurrency):
-        calls = (it for it in simpler.calls_of(plan) if it.worker == worker)
+    workers = plan.options.concurrency
+    for worker in range(workers):
+        calls = (call for call in simpler.calls_of(plan) if call.worker == worker)
         ops = (op for op in history.ops if op.process % workers == worker)
         for call, op in zip(calls, ops, strict=False):  # Final reads follow, and are no steps.
             lines.append((call.at_ns, f"process {op.process}: {describe_call(call.call)}"))
-    return tuple(f"{_seconds(time)} s  {what}" for time, what in sorted(lines, key=lambda t: t[0]))
+    lines.sort(key=lambda line: line[0])
+    return tuple(f"{_seconds(time_ns)} s  {what}" for time_ns, what in lines)
 
 
 def _describe_duration(duration_ns: int) -> str:

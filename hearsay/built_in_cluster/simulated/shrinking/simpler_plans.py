@@ -231,7 +231,7 @@ def rotate_nodes(plan: SimulatedPlan, offset: int) -> SimulatedPlan:
 
 def _renumber_targets(plan: SimulatedPlan, new_number: Callable[[int], int]) -> SimulatedPlan:
     def renamed(nodes: Iterable[str]) -> tuple[names.NodeId, ...]:
-        return tuple(dict.fromkeys(names.NodeId(f"n{new_number(int(it[1:]))}") for it in nodes))
+        return tuple(dict.fromkeys(names.NodeId(f"n{new_number(int(node[1:]))}") for node in nodes))
 
     def aimed(target: Target) -> Target:
         return Named(renamed(target.nodes)) if isinstance(target, Named) else target
@@ -253,12 +253,15 @@ def fewer_workers(plan: SimulatedPlan) -> Iterator[SimulatedPlan]:
     """
     used = tuple(dict.fromkeys(call.worker for call in calls_of(plan)))
     nodes = plan.options.nodes
-    kept: dict[int, int] = {}
+    all_in_one = dict.fromkeys(used, 0)
+    in_order = {worker: number for number, worker in enumerate(used)}
+    same_contact: dict[int, int] = {}
     for worker in used:
-        same_contact = count(worker % nodes, nodes)
-        kept[worker] = next(n for n in same_contact if n not in kept.values())
-    for numbers in (dict.fromkeys(used, 0), {w: n for n, w in enumerate(used)}, kept):
-        calls = (dataclasses.replace(c, worker=numbers[c.worker]) for c in calls_of(plan))
+        suitable = count(worker % nodes, nodes)
+        same_contact[worker] = next(free for free in suitable if free not in same_contact.values())
+
+    for numbers in (all_in_one, in_order, same_contact):
+        calls = (dataclasses.replace(call, worker=numbers[call.worker]) for call in calls_of(plan))
         options = replace(plan.options, concurrency=max(numbers.values(), default=0) + 1)
         fewer = dataclasses.replace(with_calls(plan, calls), options=options)
         if options.concurrency < plan.options.concurrency or fewer != plan:
@@ -281,7 +284,7 @@ def normalize_names(plan: SimulatedPlan) -> SimulatedPlan:
             changes["micro"] = tuple(normalize(step) for step in call.micro)
         return replace(call, **changes)
 
-    calls = [dataclasses.replace(c, call=normalize(c.call)) for c in calls_of(plan)]
+    calls = [dataclasses.replace(step, call=normalize(step.call)) for step in calls_of(plan)]
     return with_calls(plan, calls)
 
 
@@ -311,6 +314,7 @@ def less_random_variants(plan: SimulatedPlan) -> Iterator[SimulatedPlan]:
             options, rate_hz=defaults.rate_hz, operation_timeout_ms=defaults.operation_timeout_ms
         ),
     )
+
     changes: tuple[Mapping[str, Any], ...] = (
         {"network": CONSTANT_NETWORK},
         {"network": structs.replace(simulation.network, link_noise=CONSTANT_NETWORK.link_noise)},
@@ -330,6 +334,7 @@ def less_random_variants(plan: SimulatedPlan) -> Iterator[SimulatedPlan]:
         {"operation_timeout_ms": defaults.operation_timeout_ms},
         {"rate_hz": defaults.rate_hz},
     )
+
     candidates = [combined]
     candidates += [_with_simulation(plan, **change) for change in changes]
     candidates += [

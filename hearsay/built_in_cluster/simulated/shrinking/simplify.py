@@ -52,9 +52,11 @@ def simplify_simulated(
     is_half_spent = cpu_deadline_after(seconds / 2)
     must_measure = cpu_deadline_after(seconds * (1 - MEASURING_SHARE))
     make_budget = partial(budget_of, options.check_seconds, CheckProgress())
+
     if run.read_record().is_simulated:
         plan = world.plan_again(run)
-        if not signatures(verdicts := world.verdicts(plan, make_budget())):
+        verdicts = world.verdicts(plan, make_budget())
+        if not signatures(verdicts):
             raise BadInput(
                 f"{run.path}: a replay with the present code shows no anomaly, so there is"
                 " nothing to shrink"
@@ -67,6 +69,7 @@ def simplify_simulated(
         if isinstance(found, Shrunk):
             return found
         plan, verdicts = found
+
     shrinker = Shrinker(
         plan,
         verdicts,
@@ -80,11 +83,14 @@ def simplify_simulated(
     end_reason = _search(shrinker)
     if shrinker.best.script is None:
         return Shrunk(problem="no smaller run failed", end_reason=end_reason)
+
+    # If the user interrupts the search for a lasting test, that of the smallest plan is written.
     regression = regression_of(shrinker.best, shrinker.failure)
     options.on_progress("trying other seeds for the test")
     with suppress(KeyboardInterrupt):
         is_over = cpu_deadline_after(seconds * MEASURING_SHARE)
         regression = lasting_regression(shrinker, lambda: is_over() or options.seconds_left() <= 0)
+
     anomaly = () if options.anomaly is None else ("--anomaly", options.anomaly)
     result = make_run(
         store,
@@ -99,6 +105,7 @@ def simplify_simulated(
     write_regression(result.directory.shrunk, regression)
     with wrap_os_errors(result.directory.path):
         result.directory.write_test(pytest_file(regression, result.directory.shrunk.name, failure))
+
     warning = "Hardly any other seed fails, so the test may miss the bug once the code changes."
     return Shrunk(
         anomaly=signature,

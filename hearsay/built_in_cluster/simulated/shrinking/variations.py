@@ -34,6 +34,7 @@ from hearsay.built_in_cluster.simulated.shrinking.simpler_plans import (
 from hearsay.system_under_test.gossip_raft.simulation.cluster import SimulatedCluster
 
 ELECTION_MAX_NS: Final = 5 * SECOND
+"""The time within which a cluster that is left alone is expected to elect its first leader."""
 
 STRETCHES: Final = (0.5, 1.0, 1.0, 1.0, 1.5, 2.0, 4.0)
 """The factors for the time between two steps.
