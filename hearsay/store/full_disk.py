@@ -9,10 +9,15 @@ from pathlib import Path
 from typing import Final
 
 FULL_BYTES: Final = 1 << 20
+"""A disk with less free space than this counts as full, whatever the nodes have logged."""
 SCARCE_BYTES: Final = 4 << 30
-"""A node may have reserved a large file in vain and removed it again, which only its log shows."""
+"""A disk with less free space than this counts as full if a node has logged that it is.
+
+A node may have reserved a large file in vain and removed it again, which only its log shows.
+"""
 
 _TAIL_BYTES: Final = 16 << 10
+"""This much of the end of each log is searched for ``_ERRORS``."""
 _ERRORS: Final = (
     *(os.strerror(code).lower().encode() for code in (errno.ENOSPC, errno.EDQUOT)),
     b"enospc",
@@ -25,9 +30,13 @@ def describe_full_disk(directory: Path, logs: Iterable[Path]) -> str:
         disk = os.statvfs(directory)
     except OSError:
         return ""
+
     free_bytes = disk.f_bavail * disk.f_frsize
-    is_full = free_bytes < FULL_BYTES or disk.f_favail == 0 < disk.f_files
-    if not is_full and not (free_bytes < SCARCE_BYTES and any(map(_reports_no_space, logs))):
+    # A file system without a limit on its files reports 0 for both of these numbers.
+    lacks_inodes = disk.f_files > 0 and disk.f_favail == 0
+    is_full = free_bytes < FULL_BYTES or lacks_inodes
+    is_scarce = free_bytes < SCARCE_BYTES
+    if not (is_full or (is_scarce and any(map(_reports_no_space, logs)))):
         return ""
     return (
         f"the disk under {directory} has only {free_bytes >> 20:,} MiB left, so the nodes may have"

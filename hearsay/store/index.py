@@ -14,7 +14,7 @@ import sqlite3
 from collections.abc import Iterable, Iterator
 from dataclasses import dataclass
 from pathlib import Path
-from typing import Final
+from typing import Final, NamedTuple
 
 from msgspec import Struct
 
@@ -41,6 +41,7 @@ _BLOCK_BYTES: Final = 512
 """The unit of ``st_blocks``, in bytes."""
 
 _BUSY_TIMEOUT_S: Final = 30.0
+"""The time to wait for another process that has locked the index."""
 _BATCH_SIZE: Final = 500
 
 
@@ -226,6 +227,7 @@ class RunIndex:
         for name in known.keys() - on_disk.keys():
             self._database.execute("delete from folder where name = ?", (name,))
             changed += self._delete(self._rows_of(name))
+
         for name, mtime_ns in on_disk.items():
             if known.get(name) != mtime_ns:
                 more, complete = self._sync_folder(name)
@@ -243,7 +245,6 @@ class RunIndex:
         """
         known = self._rows_of(folder)
         complete = True
-        changed = 0
         fresh: list[str] = []
         for entry in os.scandir(self._root / folder):
             name = f"{folder}/{entry.name}"
@@ -252,8 +253,8 @@ class RunIndex:
                 complete = False
             elif mtime_ns != _verdict_mtime_ns(entry.path):
                 fresh.append(name)
-        changed += self._delete(known)
-        return changed + self._upsert(fresh), complete
+        # The rows that are left in ``known`` have no directory any more.
+        return self._delete(known) + self._upsert(fresh), complete
 
     def _sync_unchecked(self) -> int:
         """Update the rows of runs that have got a verdict since they were indexed; count them.
@@ -295,9 +296,9 @@ def _connect(root: Path) -> sqlite3.Connection:
                 return _ensure_schema(
                     sqlite3.connect(path, timeout=_BUSY_TIMEOUT_S, check_same_thread=False)
                 )
-            except sqlite3.OperationalError:
+            except sqlite3.OperationalError:  # The file is locked, or cannot be opened or written.
                 break
-            except sqlite3.DatabaseError:
+            except sqlite3.DatabaseError:  # It is damaged.
                 if attempt == 1:
                     path.unlink(missing_ok=True)
     return _ensure_schema(sqlite3.connect(":memory:", check_same_thread=False))
@@ -308,6 +309,7 @@ def _ensure_schema(database: sqlite3.Connection) -> sqlite3.Connection:
         with database:
             if database.execute("pragma user_version").fetchone()[0] != SCHEMA_VERSION:
                 database.execute("begin immediate")
+                # Another process may have rebuilt the tables while we waited for the lock.
                 if database.execute("pragma user_version").fetchone()[0] != SCHEMA_VERSION:
                     for table in ("folder", "run"):
                         database.execute(f"drop table if exists {table}")
@@ -385,7 +387,6 @@ def _read_summary(run: RunDirectory, name: str) -> RunSummary:
         seed=options.seed,
         nodes=options.nodes,
         faults=options.faults,
-        # The default goes unnamed, or a search for anomalies of "raft" would find all its runs.
         system=options.system,
         bug=options.bug or "",
         simulated=record.is_simulated,
@@ -405,7 +406,9 @@ def _read_result(run: RunDirectory) -> _StoredResult:
 
 
 def _anomaly_labels(checkers: tuple[_StoredCheck, ...]) -> tuple[str, ...]:
-    named = (f"{one.checker}: {anomaly.kind}" for one in checkers for anomaly in one.anomalies)
+    named = (
+        f"{check.checker}: {anomaly.kind}" for check in checkers for anomaly in check.anomalies
+    )
     return tuple(dict.fromkeys(named))
 
 
@@ -425,46 +428,75 @@ def _from_row(row: Iterable[object]) -> RunSummary:
     return RunSummary(**values)  # type: ignore[arg-type]  # We stored these types ourselves.
 
 
-def _where_clause(query: RunFilter) -> tuple[str, tuple[str, ...]]:
-    parts = list(_conditions(query))
-    return " and ".join(part for part, _ in parts) or "1", tuple(v for _, vs in parts for v in vs)
+class _Condition(NamedTuple):
+    """An SQL expression, and the values of its question marks."""
+
+    sql: str
+    values: tuple[str, ...] = ()
 
 
-def _conditions(query: RunFilter) -> Iterator[tuple[str, tuple[str, ...]]]:
-    for column in ("verdict", "campaign"):
-        if (value := getattr(query, column)) is not None:
-            yield f"{column} = ?", (value,)
+def _where_clause(query: RunFilter) -> _Condition:
+    conditions = list(_conditions(query))
+    sql = " and ".join(condition.sql for condition in conditions) or "1"
+    return _Condition(sql, tuple(value for condition in conditions for value in condition.values))
+
+
+def _conditions(query: RunFilter) -> Iterator[_Condition]:
+    comparisons = {
+        "verdict = ?": query.verdict,
+        "campaign = ?": query.campaign,
+        "started >= ?": query.since,
+        "started < ?": query.before,
+    }
+    for sql, value in comparisons.items():
+        if value is not None:
+            yield _Condition(sql, (value,))
+
     if query.system is not None:
-        # The slash and the colon mark both ends of the file in "path/FILE.py:NAME".
-        name = f"/{query.system.lstrip('./')}"
-        has = "instr('/' || system || ':', ?)"
-        yield f"({has} or {has})", (f"{name}:", f"{name}.py:")
+        yield _system_condition(query.system)
     if query.workload is not None:
-        aliases = [
-            name for name, peer in WORKLOAD_ALIASES.items() if peer.workload == query.workload
-        ]
-        yield f"workload in (?{', ?' * len(aliases)})", (query.workload, *aliases)
-    if query.bug == "none":
-        yield "bug = ''", ()
-    elif query.bug == "any":
-        yield "bug != ''", ()
-    elif query.bug is not None:
-        yield "bug = ?", (query.bug,)
-    if query.fault == "none":
-        yield "faults = ?", (str(_to_sql(())),)
-    elif query.fault is not None:
-        kind = [without_variant(query.fault)] if is_default_variant(query.fault) else []
-        names = [query.fault, *variants_of(query.fault), *kind]
-        any_of = " OR ".join(["instr(faults, ?)"] * len(names))
-        yield f"({any_of})", tuple(str(_to_sql((name,))) for name in names)
-    if query.since is not None:
-        yield "started >= ?", (query.since,)
-    if query.before is not None:
-        yield "started < ?", (query.before,)
+        yield _workload_condition(query.workload)
+    if query.bug is not None:
+        yield _bug_condition(query.bug)
+    if query.fault is not None:
+        yield _fault_condition(query.fault)
     if query.text is not None:
-        text = query.text.lower()
-        columns = ("name", "sentence", "found", "system", "bug", "campaign")
-        yield (
-            "(" + " or ".join(f"instr(lower({column}), ?)" for column in columns) + ")",
-            (text,) * len(columns),
-        )
+        yield _text_condition(query.text)
+
+
+def _system_condition(system: str) -> _Condition:
+    # The slash and the colon mark both ends of the file in "path/FILE.py:NAME".
+    name = f"/{system.lstrip('./')}"
+    has = "instr('/' || system || ':', ?)"
+    return _Condition(f"({has} or {has})", (f"{name}:", f"{name}.py:"))
+
+
+def _workload_condition(workload: str) -> _Condition:
+    aliases = [name for name, alias in WORKLOAD_ALIASES.items() if alias.workload == workload]
+    return _Condition(f"workload in (?{', ?' * len(aliases)})", (workload, *aliases))
+
+
+def _bug_condition(bug: str) -> _Condition:
+    if bug == "none":
+        return _Condition("bug = ''")
+    if bug == "any":
+        return _Condition("bug != ''")
+    return _Condition("bug = ?", (bug,))
+
+
+def _fault_condition(fault: str) -> _Condition:
+    if fault == "none":
+        return _Condition("faults = ?", (str(_to_sql(())),))
+
+    # A kind also finds its variants.  A variant also finds its kind, if the kind includes it.
+    names = [fault, *variants_of(fault)]
+    if is_default_variant(fault):
+        names.append(without_variant(fault))
+    any_of = " or ".join(["instr(faults, ?)"] * len(names))
+    return _Condition(f"({any_of})", tuple(str(_to_sql((name,))) for name in names))
+
+
+def _text_condition(text: str) -> _Condition:
+    columns = ("name", "sentence", "found", "system", "bug", "campaign")
+    any_of = " or ".join(f"instr(lower({column}), ?)" for column in columns)
+    return _Condition(f"({any_of})", (text.lower(),) * len(columns))

@@ -40,18 +40,18 @@ def is_own(file: Path, record: RunRecord) -> bool:
     """Return whether ``remember`` has noted the ``record`` that was read from ``file``."""
     with suppress(OSError):
         line = _line(file, record)
-        return any(it.exists() and line in it.read_bytes() for it in _lists())
+        return any(path.exists() and line in path.read_bytes() for path in _lists())
     return False
 
 
 def users_code(record: RunRecord) -> dict[str, str]:
     """Return the options that name a user's code which looking at the run would load."""
     code = {"workload_place": record.options.workload_place, "inspector": record.options.inspector}
-    return {field: it for field, it in code.items() if it and not _IN_HEARSAY.fullmatch(it)}
+    return {field: text for field, text in code.items() if text and not _IN_HEARSAY.fullmatch(text)}
 
 
 def _line(file: Path, record: RunRecord) -> bytes:
-    sources = (it.rpartition(":")[0] or it for it in users_code(record).values())
+    sources = (text.rpartition(":")[0] or text for text in users_code(record).values())
     files = [list(map(str, files_of(source))) for source in sources]
     return sha256(file.read_bytes() + repr(files).encode()).hexdigest().encode() + b"\n"
 

@@ -62,6 +62,7 @@ def resolve_for_looking(
     """
     if run.is_trusted:
         return run
+
     record = run.read_record()
     overrides = overrides or {}
     for field, text in users_code(record).items():
@@ -106,18 +107,21 @@ def find_relocation(run: RunDirectory) -> Relocation:
     record = RunDirectory(run.path).read_record()
     cwd = Path.cwd()
     folder = Path(record.folder or cwd)
-    beside_store = run.path.resolve().parent.parent.parent
-    candidates = [Relocation(folder, cwd)]
-    if record.repository and (top := repository_root()):
-        candidates.insert(0, Relocation(Path(record.repository), top))
     is_unmoved = run.path.is_relative_to(record.repository or folder)
+
+    # The checkout may be this repository, this directory, or the one that holds the run's store.
+    candidates = []
+    if record.repository and (top := repository_root()):
+        candidates.append(Relocation(Path(record.repository), top))
+    candidates.append(Relocation(folder, cwd))
+    beside_store = run.path.resolve().parent.parent.parent
     if not is_unmoved and cwd.is_relative_to(beside_store):
         candidates.append(Relocation(folder, beside_store))
+
     files = list(_referenced_files(record, folder))
     for relocation in candidates:
-        if any(
-            _is_file(relocation.apply(str(it))) for it in files if it.is_relative_to(relocation.old)
-        ):
+        movable = (file for file in files if file.is_relative_to(relocation.old))
+        if any(_is_file(relocation.apply(str(file))) for file in movable):
             return relocation
     return Relocation(folder, folder) if is_unmoved else candidates[0]
 

@@ -32,6 +32,7 @@ def new_record(
     campaign: str = "",
 ) -> RunRecord:
     """Return the record of a run that begins now; ``command`` is the command that repeats it."""
+    is_users_system = is_import_path(options.system)
     return RunRecord(
         options=options,
         command=command,
@@ -43,9 +44,7 @@ def new_record(
         world=msgspec.to_builtins(simulation, str_keys=True),
         script=script,
         campaign=campaign,
-        system_place=absolute_import_path(options.system, "system")
-        if is_import_path(options.system)
-        else "",
+        system_place=absolute_import_path(options.system, "system") if is_users_system else "",
         folder=str(Path.cwd()),
         repository=str(repository_root() or ""),
     )

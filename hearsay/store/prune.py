@@ -40,6 +40,7 @@ def prune(root: Path, query: RunFilter, *, keep: int, max_bytes: int = 0) -> lis
         unreadable = index.search(RunFilter(verdict=UNREADABLE))
         foreign = (run for run in unreadable if not RunDirectory(root / run.name).is_hearsay_run())
         size_bytes = index.size_bytes() - sum(run.size for run in foreign)
+
         for run in reversed(index.search(query)[keep:]):
             if size_bytes <= max_bytes:
                 break

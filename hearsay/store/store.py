@@ -332,15 +332,15 @@ class RunStore:
         if not run.is_hearsay_run():
             return
         mounts.remove_tree(run.path)
+
         for name in (LATEST, LATEST_FAILED):
             link = self.root / name
             if link.is_symlink() and not link.exists():
                 link.unlink(missing_ok=True)
                 remaining = filter(RunDirectory.is_hearsay_run, reversed(list(self.runs())))
-                newest = next(
-                    (one for one in remaining if name == LATEST or one.has_failed()), None
-                )
-                if newest is not None:
+                if name == LATEST_FAILED:
+                    remaining = filter(RunDirectory.has_failed, remaining)
+                if (newest := next(remaining, None)) is not None:
                     self._link(name, newest)
 
     def record_verdict(self, run: RunDirectory, verdict: Verdict) -> None:
@@ -369,6 +369,7 @@ class RunStore:
         matches = [run for run in self.runs() if run.path.name == name]
         if len(matches) == 1:
             return matches[0]
+
         problem = "no such run" if not matches else f"{len(matches)} runs have that name"
         suggestion = did_you_mean(name, (LATEST, LATEST_FAILED))
         suggestion = f"; {suggestion}" if suggestion and name not in (LATEST, LATEST_FAILED) else ""

@@ -90,13 +90,17 @@ def history_file(target: str, store: Path) -> Path | None:
     path = STANDARD_INPUT if target in STANDARD_INPUTS else Path(target)
     if path.is_file() or is_pipe(path):
         return path
+
     is_run = any((directory / "run.json").is_file() for directory in (path, store / target))
     if path.suffix and not path.exists() and not is_run:
         raise BadInput(f"{target}: no such file")
     if is_run or not path.is_dir():
         return None
+
+    # The directory may be a stranger's, so no link out of it is followed.
     traces = find_traces(path)
-    for file in traces.values() or (source.path for source in sources_of(path)):
+    files = traces.values() if traces else [source.path for source in sources_of(path)]
+    for file in files:
         if not is_inside(file, path):
             raise BadInput(f"{file} leads out of {path} through a link; name its target instead")
     return path if traces else find_history_file(path)

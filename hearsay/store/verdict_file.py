@@ -188,7 +188,7 @@ def _from_stored(path: Path, stored: _StoredVerdict) -> Verdict:
 
 def anomaly_labels(verdicts: Mapping[str, Verdict]) -> tuple[str, ...]:
     """Return "checker: kind" for each kind of anomaly, the most severe first."""
-    return tuple(dict.fromkeys(each.without_symptom for each in by_signature(verdicts)))
+    return tuple(dict.fromkeys(signature.without_symptom for signature in by_signature(verdicts)))
 
 
 def exit_code_of(verdict: Verdict) -> ExitCode:
