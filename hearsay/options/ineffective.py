@@ -48,8 +48,10 @@ def ineffective_options(given: Mapping[str, Any]) -> dict[str, str]:
     elif given.get("faults") == ():
         reason = "it has no effect in a run without faults; leave it out, or name some in --faults"
         reasons |= dict.fromkeys(_FAULT_PLANNING, reason)
+
     if given.get("machine") and not given.get("deterministic"):
         reasons["machine"] = "it only applies to deterministic runs; add --deterministic"
+
     # Nobody knows beforehand which calls a user's workload makes.
     workload = None if given.get("workload_place") else given.get("workload")
     if needs_plain_reads(given) and workload not in (None, *PLAIN_READ_WORKLOADS):
@@ -58,7 +60,9 @@ def ineffective_options(given: Mapping[str, Any]) -> dict[str, str]:
             " plain reads of one key that must be up to date; leave it out, or choose one of"
             f" {', '.join(PLAIN_READ_WORKLOADS)}"
         )
-    return {field: it for field, it in reasons.items() if given.get(field) not in (None, False)}
+    return {
+        field: reason for field, reason in reasons.items() if given.get(field) not in (None, False)
+    }
 
 
 def without_ineffective(given: Mapping[str, Any]) -> dict[str, Any]:
@@ -66,5 +70,7 @@ def without_ineffective(given: Mapping[str, Any]) -> dict[str, Any]:
     dropped = ineffective_options(given)
     kept = {field: value for field, value in given.items() if field not in dropped}
     if "reads" in dropped and "settings" in kept:  # --set reads=... is the same option.
-        kept["settings"] = {name: it for name, it in kept["settings"].items() if name != "reads"}
+        kept["settings"] = {
+            name: value for name, value in kept["settings"].items() if name != "reads"
+        }
     return kept

@@ -79,11 +79,17 @@ def require_known(option: str, wanted: Sequence[object], known: Iterable[object]
     names = sorted(set(map(str, known)), key=natural_key)
     for name in map(str, wanted):
         if name not in names:
-            more = f" and {len(names) - _NAMES_MAX:,} more" if len(names) > _NAMES_MAX else ""
-            suggestion = did_you_mean(name, names)
-            lead = f"; {suggestion} There are" if suggestion else ", only"
-            choices = f"{lead} {', '.join(names[:_NAMES_MAX])}{more}" if names else ""
-            raise BadOption(option, f"there is no {name!r}{choices}")
+            raise BadOption(option, f"there is no {name!r}{_describe_choices(name, names)}")
+
+
+def _describe_choices(name: str, names: Sequence[str]) -> str:
+    if not names:
+        return ""
+    listed = ", ".join(names[:_NAMES_MAX])
+    if len(names) > _NAMES_MAX:
+        listed += f" and {len(names) - _NAMES_MAX:,} more"
+    suggestion = did_you_mean(name, names)
+    return f"; {suggestion} There are {listed}" if suggestion else f", only {listed}"
 
 
 def parse_seeds(text: str) -> range:

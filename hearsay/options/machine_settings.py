@@ -42,7 +42,9 @@ def machine_settings(overrides: Mapping[str, str], seed: int) -> MachineSettings
         try:
             values[field.name] = msgspec.convert(text, field.type, strict=False)
         except msgspec.ValidationError as error:
-            limits = "".join(f" from {it.ge:,} to {it.le:,}" for it in get_args(field.type)[1:])
+            limits = "".join(
+                f" from {meta.ge:,} to {meta.le:,}" for meta in get_args(field.type)[1:]
+            )
             message = f"{name}={text}: expected a whole number{limits}"
             raise BadOption("--machine", message) from error
     return MachineSettings(**values)

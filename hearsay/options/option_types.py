@@ -32,11 +32,11 @@ class AllowedRange(Struct, frozen=True):
         """Return what is wrong with ``value``, or ``None``."""
         if not isinstance(value, int) and not math.isfinite(value):
             return f"{value} is not a finite number"
-        shown = str(value) if isinstance(value, int) else f"{value:g}"
-        if self.minimum <= value <= self.maximum and not (
-            self.exclusive_min and value == self.minimum
-        ):
+        is_excluded = self.exclusive_min and value == self.minimum
+        if self.minimum <= value <= self.maximum and not is_excluded:
             return None
+
+        shown = str(value) if isinstance(value, int) else f"{value:g}"
         # A small range of any option is named in full; of a large one, only the violated end.
         if self.maximum <= NODES_MAX:
             return f"{shown} is not between {self.minimum:g} and {self.maximum:g}"
@@ -89,11 +89,13 @@ def _parse_concurrency(flag: str, value: object, others: Mapping[str, Any]) -> A
         raise BadOption(
             flag, f"{value!r} is neither a whole number nor a number per node, such as 2n"
         )
-    if not found[2]:
-        return int(found[1])
+
+    count, per_node = int(found[1]), found[2]
+    if not per_node:
+        return count
     if not isinstance(nodes := others.get("nodes"), int):
         raise BadOption(flag, f"{value} needs the number of nodes; add --nodes")
-    return int(found[1]) * nodes
+    return count * nodes
 
 
 def _parse_fault_kinds(flag: str, value: object, _others: object) -> Any:

@@ -397,7 +397,7 @@ class RunOptions(Struct, frozen=True, kw_only=True):
 
         The options whose names are in ``explicit`` stand there whatever their values are.
         """
-        chosen = ((one, getattr(self, one.field)) for one in OPTIONS.values())
+        chosen = ((option, getattr(self, option.field)) for option in OPTIONS.values())
         given = {
             option.field: value
             for option, value in chosen
@@ -433,11 +433,14 @@ def option_strings(given: GivenOptions) -> Iterator[tuple[RunOption, str]]:
     # "SYSTEM.workloads[NAME]" is left out: a system finds its own workloads by their names.
     if import_path is not None and not import_path.endswith("]"):
         given = {**given, "workload": import_path}
-    if (alias := given.get("workload_alias") or "") in WORKLOAD_ALIASES:
+    # An alias implies some options of the workload, so those are left out.
+    alias = given.get("workload_alias") or ""
+    if alias in WORKLOAD_ALIASES:
         preset = WORKLOAD_ALIASES[alias].settings
         all_set = given.get("workload_options", {})
         others = {name: value for name, value in all_set.items() if preset.get(name) != value}
         given = {**given, "workload": alias, "workload_options": others}
+
     for option in OPTIONS.values():
         match given.get(option.field):
             case None | False:

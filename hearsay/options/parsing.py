@@ -27,7 +27,7 @@ from hearsay.workloads.limits import limits_of
 from hearsay.workloads.options import Setting
 
 READ_MODES: Final = ("linearizable", "local", "lease", "mixed")
-_BY_SPELLING: Final = {name: one for one in OPTIONS.values() for name in one.spellings}
+_BY_SPELLING: Final = {name: option for option in OPTIONS.values() for name in option.spellings}
 
 
 def parse_options(raw: Mapping[str, Any], objects: UserObjects = NO_OBJECTS) -> dict[str, Any]:
@@ -47,20 +47,23 @@ def parse_options(raw: Mapping[str, Any], objects: UserObjects = NO_OBJECTS) -> 
     given: dict[str, Any] = {}
     for name, value in raw.items():
         option = _BY_SPELLING[name]
-        if value != "none" or NoneType not in get_args(option.type):
+        is_optional = NoneType in get_args(option.type)
+        if not (is_optional and value == "none"):  # TOML has no null, so "none" stands for it.
             given[option.field] = value
+
     chosen: str | Workload | None = given.get("workload")
     preset: Mapping[str, Setting] = {}
     if isinstance(chosen, str) and not is_import_path(chosen):
-        peer = resolve_alias(chosen, is_foreign=False)
-        if peer.workload != chosen:
+        alias = resolve_alias(chosen, is_foreign=False)
+        if alias.workload != chosen:
             given["workload_alias"] = chosen
-        given["workload"] = chosen = peer.workload
-        preset = peer.settings
+        given["workload"] = chosen = alias.workload
+        preset = alias.settings
     elif isinstance(chosen, str):
         given["workload_place"] = absolute_import_path(chosen)
         chosen = load_workload(given["workload_place"], parse_system_settings(raw), objects)
         given["workload"] = chosen.name
+
     for option in OPTIONS.values():
         if option.field in given:
             given[option.field] = option.parse(given[option.field], given)
@@ -81,7 +84,7 @@ def normalize_options(raw: Mapping[str, Any]) -> dict[str, Any]:
     found: dict[str, Any] = {}
     for name, value in raw.items():
         if (option := _BY_SPELLING.get(name)) is None:
-            choices = sorted(one.identifier for one in OPTIONS.values())
+            choices = sorted(known.identifier for known in OPTIONS.values())
             raise BadInput(f"option {not_one_of(name, choices)}")
         if value is None:
             continue
@@ -99,13 +102,16 @@ def _require_agreement(raw: Mapping[str, Any], given: Mapping[str, Any]) -> None
             "--consistency-model",
             f"{model} contradicts --option consistency=eventual; give only one",
         )
+
+    # Each of these flags is short for a setting of the built-in cluster.
     shortcuts = (
         ("--bug", "bug", raw.get("bug")),
         ("--reads", "reads", raw.get("reads")),
         ("--option", "retries", given.get("workload_options", {}).get("retries")),
     )
     for flag, name, value in shortcuts:
-        if value is not None and (setting := given.get("settings", {}).get(name, value)) != value:
+        setting = given.get("settings", {}).get(name, value)
+        if value is not None and setting != value:
             raise BadOption(
                 flag, f"{name}={value} contradicts --set {name}={setting}; give only one of them"
             )
@@ -116,8 +122,10 @@ def refuse_ineffective(*runs: GivenOptions, among: Collection[str] = _BY_SPELLIN
 
     Only the options whose identifiers are in ``among`` are refused.
     """
-    for option in (it for it in OPTIONS.values() if it.identifier in among):
-        reasons = [ineffective_options(it).get(option.field) for it in runs if option.field in it]
+    for option in (option for option in OPTIONS.values() if option.identifier in among):
+        reasons = [
+            ineffective_options(given).get(option.field) for given in runs if option.field in given
+        ]
         if reasons and all(reasons):
             raise BadOption(f"--{option.name}", str(reasons[0]))
 
@@ -143,6 +151,7 @@ def validate_options(options: RunOptions, bugs: Collection[str] = ()) -> None:
         value = getattr(options, option.field)
         if isinstance(value, int | float) and not isinstance(value, bool):
             check_number(name, value)
+
     check_nodes(options.system, options.nodes)
     if options.time_s * options.rate_hz > OPERATIONS_MAX:
         calls = f"{options.rate_hz:g} operations a second for {options.time_s:g} s"

@@ -87,6 +87,7 @@ def load_workload(
         raise BadOption("--workload", f"{file}, which should define the workload, does not exist")
     if (listed := _LISTED.fullmatch(import_path)) is None:
         return validate_workload(load(import_path, Workload, "--workload"))
+
     system = objects.system
     if system is None or objects.has_workload_path:
         system = load(listed["system"], System, "--workload")
@@ -124,8 +125,8 @@ def workloads_of(system: System) -> dict[str, str | Workload]:
             "--system",
             f"{where} is {entries!r}, not a tuple; a tuple with one entry needs a trailing comma",
         )
-    found = (each if isinstance(each, str) else _instantiate(each) for each in entries)
-    return {each if isinstance(each, str) else each.name: each for each in found}
+    found = (entry if isinstance(entry, str) else _instantiate(entry) for entry in entries)
+    return {entry if isinstance(entry, str) else entry.name: entry for entry in found}
 
 
 def stock_name(name: str) -> str:
@@ -169,6 +170,7 @@ def _instantiate(entry: object) -> Workload:
 
 
 def _validation_error(chosen: Any) -> str:
+    """Return what is wrong with a workload, as text that follows the name of its class; or ""."""
     name, model, checkers = chosen.name, chosen.model, chosen.checkers
     if not isinstance(name, str) or not re.fullmatch(r"\w[\w-]*", name):
         return f".name is {name!r}; use letters, digits, '-' and '_'"
@@ -179,15 +181,11 @@ def _validation_error(chosen: Any) -> str:
             f".checkers is {checkers!r:.80}, not a tuple of functions; a tuple with one entry"
             " needs a trailing comma"
         )
-    for member in ("model", "checkers", "final_calls"):
-        # Misspelt, one of these would be left out silently, and the run might be valid without it.
-        if getattr_static(chosen, member) is getattr(Workload, member):
-            own = set(dir(chosen)) - set(dir(Workload))
-            for typo in get_close_matches(member, [each for each in own if each[0] != "_"], 1, 0.9):
-                return f".{typo} means nothing to Hearsay; did you mean {member}?"
-    if isinstance(state := chosen.checker_state, str) or not all(
-        hasattr(chosen, str(it)) for it in state or ()
-    ):
+    if misspelling := _misspelt_member(chosen):
+        return misspelling
+
+    state = chosen.checker_state
+    if isinstance(state, str) or not all(hasattr(chosen, str(name)) for name in state or ()):
         return (
             f".checker_state is {state!r:.80}, but must be a tuple that names attributes, each with"
             " a first value in the class or in __init__"
@@ -198,4 +196,15 @@ def _validation_error(chosen: Any) -> str:
     for kind in kinds:
         if not (isinstance(kind, type) and issubclass(kind, Call)):
             return f".answers has the key {kind!r}, which is not a class of calls"
+    return ""
+
+
+def _misspelt_member(chosen: Workload) -> str:
+    """Name an attribute that seems to be a misspelling of a member of ``Workload``; else ""."""
+    for member in ("model", "checkers", "final_calls"):
+        # Misspelt, one of these would be left out silently, and the run might be valid without it.
+        if getattr_static(chosen, member) is getattr(Workload, member):
+            own = [name for name in set(dir(chosen)) - set(dir(Workload)) if name[0] != "_"]
+            if typos := get_close_matches(member, own, n=1, cutoff=0.9):
+                return f".{typos[0]} means nothing to Hearsay; did you mean {member}?"
     return ""
