@@ -201,10 +201,11 @@ def check(
     progress = progress or CheckProgress()
     limits = budget_of(seconds, progress)
     source = _source_of(history, Path(store))
-    node_verdicts: Mapping[str, Verdict] = {}
     if system is not None and not isinstance(source, str):
         raise BadOption("--system", "it works only for a stored run")
-    if isinstance(source, str):
+
+    node_verdicts: Mapping[str, Verdict] = {}
+    if isinstance(source, str):  # It names a stored run.
         from hearsay.store.store import RunStore
         from hearsay.worlds.run_result import analyze_run, node_verdicts_of, user_workload_of
 
@@ -212,16 +213,17 @@ def check(
         run = _with_system(runs.find(source), system, requested)
         if requested == DEFAULT_CHECK_OPTIONS and not (format or time_unit or rename or draw):
             run_result = analyze_run(runs, run, limits, save=report is not False)
-            return (
-                _with_report(run_result, report)
-                if isinstance(report, str | PathLike)
-                else run_result
-            )
+            if isinstance(report, str | PathLike):
+                return _with_report(run_result, report)
+            return run_result
+
+        # With other options, the run's journal is checked like any file.
         if requested.model is None and requested.workload is None:
             requested = _with_workload(requested, user_workload_of(run))
         # Whatever is asked of the history, the invariants of the nodes must hold too.
         source = run.journal
         node_verdicts = node_verdicts_of(run, limits)
+
     if isinstance(source, Path) and find_traces(source):
         from hearsay.api.check_traces import check_trace_directory
 
@@ -231,16 +233,46 @@ def check(
         return _maybe_write_report(replace(result, command=command), report, source)
     if format == COMPLETE_TRACES:
         raise BadOption("--format", f"{format} needs a directory with the trace of each node")
+
+    result = _check_operations(
+        source,
+        requested,
+        limits,
+        progress,
+        file_format=format,
+        time_unit=time_unit,
+        rename=rename or {},
+        draw=draw,
+        node_verdicts=node_verdicts,
+    )
+    path = source if isinstance(source, Path) else Path("history")
+    return _maybe_write_report(replace(result, command=command), report, path)
+
+
+def _check_operations(
+    source: Path | History | Sequence[object],
+    requested: CheckOptions,
+    limits: Budget,
+    progress: CheckProgress,
+    *,
+    file_format: str | None,
+    time_unit: str | None,
+    rename: Mapping[str, str],
+    draw: str | PathLike[str] | None,
+    node_verdicts: Mapping[str, Verdict],
+) -> Result:
+    """Read and check a file or operations in memory; add ``node_verdicts`` to the result."""
     name = display_name(source) if isinstance(source, Path) else "history"
-    with _open_source(source, requested, format, progress) as (spec, read):
+    with _open_source(source, requested, file_format, progress) as (spec, read):
         _refuse_ineffective(requested, spec, has_drawings=draw is not None)
-        parsed = _read(name, partial(read, time_unit=time_unit), rename or {}, spec)
-    if nil_reads is not None:
+        parsed = _read(name, partial(read, time_unit=time_unit), rename, spec)
+    if requested.nil_reads is not None:
         _require_ambiguous_nil(source, parsed, spec)
     if spec.is_run and requested.workload is not None and spec.workload is not None:
         spec = _with_recorded_state(spec, requested, parsed.events)
+
     progress.on_check(len(parsed.history.ops))
-    limits = replace(limits, bytes_max=limits.bytes_max // jobs)
+    limits = replace(limits, bytes_max=limits.bytes_max // requested.jobs)
     result = _check_nil_readings(name, parsed, requested, spec, limits)
     if spec.is_default and not result and has_versioned_puts(parsed.history):
         raise BadInput(f"{name}: {_NO_REGISTER}; it fits --model versioned-kv")
@@ -249,17 +281,16 @@ def check(
         result,
         verdicts={**result.verdicts, **node_verdicts},
         warnings=(*result.warnings, *skipped),
-        command=command,
     )
-    # No model finds a misspelt history valid, but a workload may: that of unique IDs does.
+
+    # A program may have written Ok((5,)) for Ok(5).  No model finds such a history valid, but a
+    # workload may: that of unique IDs does.
     has_outcomes = not isinstance(source, Path) and parsed.format != "dicts"
     if has_outcomes and (spec.workload or not result):
         _reject_wrapped_values(parsed.history, spec)
     if draw is not None:
         _draw_cycles(spec, result.history, replace(limits, on_violation=None), Path(draw))
-    return _maybe_write_report(
-        result, report, source if isinstance(source, Path) else Path("history")
-    )
+    return result
 
 
 @contextmanager
@@ -285,7 +316,7 @@ def _refuse_ineffective(requested: CheckOptions, spec: CheckSpec, *, has_drawing
     """Raise ``BadInput`` if an option means nothing to the checkers of ``spec``."""
     if has_drawings and not _is_transactional(spec):
         raise BadInput(f"--draw works only for transactions, and {spec.name} has none")
-    searches_keys = any(it.linearized_model is not None for it in spec.checkers)
+    searches_keys = any(checker.linearized_model is not None for checker in spec.checkers)
     if requested.jobs > 1 and not searches_keys:
         raise BadOption(
             "--jobs", "only linearizability is checked in parallel, key by key; leave it out"
@@ -387,8 +418,10 @@ def _as_tuple(texts: str | Sequence[str] | None) -> tuple[str, ...]:
 
 def _encode_initial(initial: object) -> str | None:
     """Return ``initial`` as the text of ``--initial``; a ``msgspec.Raw`` is that text already."""
-    if initial is UNSET or initial == UNKNOWN:
-        return None if initial is UNSET else UNKNOWN
+    if initial is UNSET:
+        return None
+    if initial == UNKNOWN:
+        return UNKNOWN
     if isinstance(initial, Raw):
         return bytes(initial).decode()
     try:
@@ -439,6 +472,7 @@ def _read(
         raise
     if renamed.unused:
         raise BadOption("--rename", f"no operation in {path} is named {min(renamed.unused)!r}")
+
     known = spec.codec.vocabulary
     for op in parsed.history.first_of_each_function():
         if not known.allows(op.call):
@@ -459,16 +493,18 @@ def _reject_wrapped_values(history: History, spec: CheckSpec) -> None:
     shapes = shapes_of(spec.workload.answers) if spec.workload else {}
     initial_values = spec.initial.values() if isinstance(spec.initial, Mapping) else [spec.initial]
     # Lists may come from elsewhere than the calls; and the appends of a text make none.
-    has_lists = spec.user_model or any(isinstance(each, tuple) for each in initial_values)
-    is_text = any(isinstance(getattr(each, "model", None), Text) for each in spec.checkers)
+    has_lists = spec.user_model or any(isinstance(value, tuple) for value in initial_values)
+    is_text = any(isinstance(getattr(checker, "model", None), Text) for checker in spec.checkers)
 
     def first_wrapped(evidence: Iterable[Op]) -> tuple[Op, Ok] | None:
-        sent = (
-            {SentValue.SCALAR}
-            if is_text
-            else {it for op in evidence for it in sent_value_kinds(op.call)}
-        )
-        sent |= {SentValue.OTHER} if has_lists else set()
+        """Return the first wrapped answer, given the kinds of values that ``evidence`` sends."""
+        if is_text:
+            sent = {SentValue.SCALAR}
+        else:
+            sent = {kind for op in evidence for kind in sent_value_kinds(op.call)}
+        if has_lists:
+            sent.add(SentValue.OTHER)
+
         for op in history.ops:
             if isinstance(op.outcome, Ok) and len(values := op.outcome.values) == 1:
                 is_short = isinstance(values[0], tuple) and len(values[0]) <= 1
@@ -489,21 +525,25 @@ def _check_nil_readings(
     """Check a file; it is not valid if it is so only because its reads of nil were left out."""
     if not parsed.with_nil_reads or requested.nil_reads == IGNORED:
         return _check_alternatives(path, parsed, requested, spec, budget)
+
     (history, left_out), *others = parsed.with_nil_reads
     counted = replace(parsed, history=history, left_out=left_out, alternatives=tuple(others))
     # A file that is valid with these reads is valid without them, so one check is mostly enough.
     # A violation that it finds is never shown, and so gets no time for a smaller proof.
-    hasty = replace(budget, on_violation=lambda: lambda: True)
+    hasty = replace(budget, on_violation=lambda: lambda: True)  # A deadline that has passed.
     if strict := _check_alternatives(path, counted, requested, spec, hasty):
         return strict
-    if not (result := _check_alternatives(path, parsed, requested, spec, budget)):
+    result = _check_alternatives(path, parsed, requested, spec, budget)
+    if not result:  # It is not valid even without these reads.
         return result
+
     # One initial value for all keys may be a mere default, as in Knossos's own histories: they are
     # checked from 0, but the store answered nil until the first write.  Nothing vanished there.
     has_default = spec.initial is not None and not isinstance(spec.initial, Mapping)
     from_empty = replace(spec, initial=None)
     if has_default and _check_alternatives(path, counted, requested, from_empty, hasty):
         return result
+
     detail = (
         'the history is valid if its reads of null or "key does not exist" are ignored, but'
         f" {strict.word} if they count; add --nil-reads {ABSENT} if they mean that the key was"
@@ -519,7 +559,7 @@ def _check_alternatives(
     """Check a file; it is invalid only if it is so in every sensible way to read it."""
     best = _check_history(path, parsed, requested, spec, budget)
     for history, left_out in parsed.alternatives:
-        if best:
+        if best:  # It is valid.
             break
         other = replace(parsed, history=history, left_out=left_out)
         result = _check_history(path, other, requested, spec, budget)
@@ -533,11 +573,12 @@ def _check_history(
 ) -> Result:
     if requested.staleness_max_seconds is not None and parsed.timed and not parsed.time_unit:
         parsed = replace(parsed, notes=(*parsed.notes, unit_note("ns")))
+
     history = spec.add_initial_state(parsed.history)
     is_in_run = spec.is_run and Path(path).name == "journal.jsonl"
     checkers = (
-        replace(each, timed=parsed.timed) if isinstance(each, WeakerChecker) else each
-        for each in spec.checkers
+        replace(checker, timed=parsed.timed) if isinstance(checker, WeakerChecker) else checker
+        for checker in spec.checkers
     )
     evidence = Evidence(
         history=history,
@@ -548,6 +589,7 @@ def _check_history(
         counts=read_counts(confined(Path(path).parent / MESSAGES_FILE)) if is_in_run else None,
     )
     verdicts = _verdicts(path, parsed, evidence, spec, budget)
+
     is_given = requested.initial is not None or bool(parsed.history.initial.contents)
     return Result(
         verdicts=verdicts,
@@ -557,16 +599,19 @@ def _check_history(
         notes=_notes(verdicts, parsed, spec, has_initial_state=is_given),
         warnings=() if parsed.torn is None else (f"{path}: {parsed.torn}",),
         _title=Path(path).name,
-        _configuration={
-            "file": path,
-            "format": parsed.format,
-            "checked by": spec.name,
-            **{f"left out: {reason}": count for reason, count in parsed.left_out},
-            **({"notes": " ".join(parsed.notes)} if parsed.notes else {}),
-        },
+        _configuration=_configuration(path, parsed, spec),
         _is_timed=parsed.timed,
         _checkers=spec.checkers,
     )
+
+
+def _configuration(path: str, parsed: ParsedHistory, spec: CheckSpec) -> dict[str, object]:
+    """Return the rows of the report's table that says how the history was read and checked."""
+    rows: dict[str, object] = {"file": path, "format": parsed.format, "checked by": spec.name}
+    rows |= {f"left out: {reason}": count for reason, count in parsed.left_out}
+    if parsed.notes:
+        rows["notes"] = " ".join(parsed.notes)
+    return rows
 
 
 def _verdicts(
@@ -577,15 +622,17 @@ def _verdicts(
     if not parsed.history.ops:
         reason = f"{path} holds no operations"
     elif history is not parsed.history and not isinstance(combine(verdicts.values()), Invalid):
+        # An initial state was added, and that may be all that the reads have seen.
         reason = _why_nothing_to_check(parsed.history, spec)
     if reason:
         nothing = {spec.checkers[0].name: Inconclusive(Cause.NOTHING_TO_CHECK, reason)}
         return {**nothing, **run_checks(replace(evidence, checkers=(), limits=()), budget)}
+
     if spec.is_run and isinstance(combine(verdicts.values()), Invalid):
         from hearsay.analysis.diagnosis.diagnosis import add_diagnoses, diagnose_by_faults
 
         diagnose = partial(diagnose_by_faults, history)
-        verdicts = {name: add_diagnoses(each, diagnose) for name, each in verdicts.items()}
+        verdicts = {name: add_diagnoses(verdict, diagnose) for name, verdict in verdicts.items()}
     return {name: with_left_out(verdict, parsed.left_out) for name, verdict in verdicts.items()}
 
 
@@ -657,7 +704,7 @@ def _draw_cycles(spec: CheckSpec, history: History, budget: Budget, folder: Path
     from hearsay.checker.transactions.anomalies import dependency_of
     from hearsay.report.html.cycles import cycle_svg
 
-    (checker,) = (each for each in spec.checkers if isinstance(each, TransactionChecker))
+    (checker,) = (checker for checker in spec.checkers if isinstance(checker, TransactionChecker))
     result = checker.analyze(history, budget)
     columns = result.inferred.columns
     cycles: list[tuple[str, str]] = []
@@ -667,6 +714,7 @@ def _draw_cycles(spec: CheckSpec, history: History, budget: Budget, folder: Path
         for steps in filter(None, (finding.steps, *finding.alternatives)):
             cycle = [dependency_of(columns, step) for step in steps]
             cycles.append((finding.kind, cycle_svg(cycle, history, names, finding.description)))
+
     try:
         folder.mkdir(parents=True, exist_ok=True)
         for number, (kind, svg) in enumerate(cycles, start=1):

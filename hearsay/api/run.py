@@ -87,15 +87,16 @@ def run(
         options.pop("faults", None)  # It names the kinds from which the schedule was generated.
     if simulated and stop_on_violation:
         raise BadOption("--stop-on-violation", "it only applies to live runs; leave it out")
+
     objects = user_objects(system, options.get("workload"))
     world: World[Any]
     if simulated:
-        world, given = (
-            simulated_system().simulator(),
-            simulated_options_of(system, options, objects),
-        )
+        world = simulated_system().simulator()
+        given = simulated_options_of(system, options, objects)
     else:
-        world, given = LiveWorld(stop_on_violation), live_options_of(system, options, objects)
+        world = LiveWorld(stop_on_violation)
+        given = live_options_of(system, options, objects)
+
     first_seed = given.pop("seed", fresh_seed())
     worst_result: RunResult | None = None
     for seed in range(first_seed, first_seed + repeat):
@@ -104,14 +105,13 @@ def run(
         except BadOption as error:
             if error.option != "--faults" or options.get("faults") is not None:
                 raise
+            # The user gave no --faults, so the message must not blame that option.
             faults = ", ".join(live_options(seed, given).faults)
             message = f"the default faults ({faults}) do not fit this run: {error.problem}"
             raise BadInput(message) from error
+
         result = make_run(runs, world, plan, watcher, keep_valid=not simulated)
-        if (
-            worst_result is None
-            or worst((worst_result.exit_code, result.exit_code)) is not worst_result.exit_code
-        ):
+        if worst_result is None or _is_worse(result, worst_result):
             worst_result = result
         if result.incomplete is not None:
             break
@@ -153,6 +153,7 @@ def live_options_of(
     raw_options = _with_names(system, raw_options)
     given = parse_options(with_defaults(raw_options, objects), objects)
     refuse_ineffective(given)
+
     # The command may name only the class of an object, so it must state what the object has set.
     if isinstance(system, System):
         settings = {name: str(value) for name, value in _instance_options(system, System)}
@@ -164,6 +165,10 @@ def live_options_of(
         _require_importable(system, System, raw_options["system"])
         _require_importable(workload, Workload, raw_options["workload"])
     return given
+
+
+def _is_worse(result: RunResult, other: RunResult) -> bool:
+    return worst((other.exit_code, result.exit_code)) is not other.exit_code
 
 
 def _with_names(system: object, raw_options: Mapping[str, Any]) -> dict[str, Any]:
