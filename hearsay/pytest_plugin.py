@@ -89,9 +89,10 @@ def pytest_configure(config: pytest.Config) -> None:
 
 def pytest_ignore_collect(collection_path: Path) -> bool | None:
     """Leave out stored runs and campaigns unless they are named: their tests are meant to fail."""
-    kinds = (("run.json", "journal.jsonl"), ("campaign.json", "records.jsonl"))
-    files = (map(collection_path.joinpath, names) for names in kinds)
-    return any(all(map(os.path.isfile, some)) for some in files) or None
+    for names in (("run.json", "journal.jsonl"), ("campaign.json", "records.jsonl")):
+        if all(os.path.isfile(collection_path / name) for name in names):  # noqa: PTH113  It never raises.
+            return True
+    return None  # False would keep other plugins from ignoring the path.
 
 
 @pytest.hookimpl(wrapper=True)
@@ -103,7 +104,9 @@ def pytest_runtest_call(item: pytest.Item) -> Generator[None, None, None]:
         for verdict in _results_in_assertion(error):
             error.add_note(str(verdict))
         raise
-    if any(it.args or it.kwargs for it in item.iter_markers(MARKER)) and _HAS_RUN not in item.stash:
+
+    has_options = any(marker.args or marker.kwargs for marker in item.iter_markers(MARKER))
+    if has_options and _HAS_RUN not in item.stash:
         pytest.fail(
             f"@pytest.mark.{MARKER} only gives options, and this test made no run with them;"
             " take the fixture hearsay_live as an argument, and call it: hearsay_live()",
@@ -162,12 +165,17 @@ def _results_in_assertion(error: AssertionError) -> list[Result]:
     # Tests that do not use Hearsay must not pay for importing it.
     if isinstance(error, NotValid) or "hearsay.report.result" not in sys.modules:
         return []
+
     entry = pytest.ExceptionInfo.from_exception(error).traceback[-1]
     identifiers = re.findall(r"\w+", str(entry.statement)) if entry.frame.code.fullsource else []
     used = (
-        it for name, it in entry.locals.items() if name in identifiers or name.startswith("@py_")
+        value
+        for name, value in entry.locals.items()
+        if name in identifiers or name.startswith("@py_")
     )
-    return list(dict.fromkeys(it for it in used if isinstance(it, hearsay.Result) and not it))
+    return list(
+        dict.fromkeys(value for value in used if isinstance(value, hearsay.Result) and not value)
+    )
 
 
 def _begin_run(request: pytest.FixtureRequest, options: dict[str, Any]) -> dict[str, Any]:

@@ -82,6 +82,7 @@ def schedules(
         catalogue = load_catalogue(run_options, objects)
         run_options = options_for_schedule(run_options, catalogue)
         validate_options(run_options)
+
     kinds = fault_kinds(run_options, catalogue)
     try:
         templates = {kind: catalogue.templates(kind, node_names(run_options)) for kind in kinds}
@@ -89,6 +90,7 @@ def schedules(
         raise BadOption("--faults", str(error)) from error
     if not templates:
         raise BadOption("--faults", "a schedule needs at least one kind of fault to choose from")
+
     ordered = sorted(
         (templates[kind] for kind in catalogue.kinds if kind in templates), key=_complexity
     )
@@ -118,6 +120,6 @@ def schedules_of(
 
 def _complexity(templates: Sequence[FaultTemplate]) -> tuple[bool, bool]:
     """Rank a kind by its faults: while shrinking, Hypothesis is sure to try only the first few."""
-    return any(isinstance(template, FaultSeries) for template in templates), not isinstance(
-        templates[0], Kill
-    )
+    has_series = any(isinstance(template, FaultSeries) for template in templates)
+    is_kill = isinstance(templates[0], Kill)
+    return has_series, not is_kill

@@ -25,7 +25,7 @@ def cpu_quotas() -> Iterator[CpuQuota]:
         with suppress(OSError):  # The controller is not enabled here.
             is_v2 = (folder / "cpu.max").exists()
             names = ("cpu.max",) if is_v2 else ("cpu.cfs_quota_us", "cpu.cfs_period_us")
-            quota_us, period_us = " ".join((folder / it).read_text() for it in names).split()
+            quota_us, period_us = " ".join((folder / name).read_text() for name in names).split()
             if quota_us not in ("max", "-1"):
                 throttled_s = _throttled_periods(folder) * int(period_us) / 1e6
                 yield CpuQuota(int(quota_us) / int(period_us), throttled_s)
@@ -54,4 +54,4 @@ def _cpu_cgroups() -> Iterator[Path]:
                 # A container mounts only its own part of the hierarchy.
                 path = Path(name)
                 own = path.relative_to(mount.root) if path.is_relative_to(mount.root) else Path()
-                yield from (mount.point / it for it in (own, *own.parents))
+                yield from (mount.point / group for group in (own, *own.parents))

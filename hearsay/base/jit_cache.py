@@ -37,6 +37,7 @@ def cache_dir() -> Path | None:
         digest.update(path.read_bytes())
         if path.stat().st_ctime > STARTED.timestamp():  # We may have imported an older text.
             return None
+
     name = f"hearsay-{os.geteuid()}"
     roots = [user_cache_dir(), Path(os.environ.get("TMPDIR") or "/tmp", name)]  # noqa: S108
     if chosen := os.environ.get("NUMBA_CACHE_DIR"):
@@ -56,13 +57,16 @@ def _ensure_private_dir(folder: Path) -> bool:
     Numba executes what it finds in its cache, so another user's folder or link must not be used.
     """
     user = os.geteuid()
-    if next(filter(Path.exists, folder.parents)).stat().st_uid not in {user, 0}:
+    nearest_parent = next(filter(Path.exists, folder.parents))
+    if nearest_parent.stat().st_uid not in {user, 0}:
         return False
+
     folder.parent.mkdir(mode=0o700, exist_ok=True)
     folder.mkdir(mode=0o700, exist_ok=True)
     status = folder.lstat()
     is_ours = stat.S_ISDIR(status.st_mode) and status.st_uid == user
-    return is_ours and not status.st_mode & 0o022 and os.access(folder, os.W_OK)
+    others_may_write = status.st_mode & (stat.S_IWGRP | stat.S_IWOTH)
+    return is_ours and not others_may_write and os.access(folder, os.W_OK)
 
 
 @contextmanager
@@ -104,4 +108,4 @@ def intact_cache(folder: Path | None) -> Iterator[None]:
 
 
 def _checksum(folder: Path) -> bytes:
-    return repr([crc32(it.read_bytes()) for it in sorted(folder.glob(_NUMBAS_FILES))]).encode()
+    return repr([crc32(path.read_bytes()) for path in sorted(folder.glob(_NUMBAS_FILES))]).encode()

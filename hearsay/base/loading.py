@@ -45,14 +45,15 @@ def load(import_path: str, kind: type[Kind], option: str) -> Kind:
         name = kind.__name__.lower()
     if Path(source).is_fifo():
         raise BadOption(option, f"{source} is a pipe; name a file instead")
+
     try:
-        found = getattr(
-            call_with_timeout(_import_source, source, seconds=IMPORT_TIMEOUT_S), name, None
-        )
+        module = call_with_timeout(_import_source, source, seconds=IMPORT_TIMEOUT_S)
+        found = getattr(module, name, None)
         if isinstance(found, type) and issubclass(found, kind):
             found = call_with_timeout(found, seconds=IMPORT_TIMEOUT_S)
     except UserException as error:
         raise BadOption(option, f"{source}: {error}") from error
+
     if found is None:
         raise BadOption(
             option, f"{source} has no {name!r}; assign your {kind.__name__} to that variable"
@@ -71,6 +72,8 @@ def files_of(source: str) -> list[Path]:
         spec = importlib.util.find_spec(top) or PathFinder.find_spec(top, [str(Path.cwd())])
     except ValueError:  # A script or a notebook is ``__main__``, but cannot be imported.
         return []
+
+    # Importing "a.b.c" runs the files of a, a.b and a.b.c.
     files = []
     while spec is not None:
         if spec.has_location and spec.origin:
@@ -109,17 +112,27 @@ def import_path_of(value: object, kind: type, option: str) -> str | None:
     Raises:
         BadInput: It is not of this ``kind``.
     """
-    if value is None or isinstance(value, str | PathLike):
-        return None if value is None else fspath(value)
+    if value is None:
+        return None
+    if isinstance(value, str | PathLike):
+        return fspath(value)
     cls = value if isinstance(value, type) else type(value)
     if not issubclass(cls, kind):
         raise BadOption(option, f"{value!r:.60} is not a hearsay.{kind.__name__}")
-    holders = ((scope, name) for scope in _scopes(cls) for name in scope if scope[name] is value)
-    fallback = next(_scopes(cls)), cls.__name__
-    scope, name = next((each for each in holders if _is_importable(*each)), fallback)
+
+    scope, name = _variable_of(value, cls)
     file = scope.get("__file__") or ""
     source = Path(file).resolve() if file.endswith(".py") else scope.get("__name__")
     return f"{source}:{name}"
+
+
+def _variable_of(value: object, cls: type) -> tuple[dict[str, Any], str]:
+    """Return the globals and the name of a variable that holds ``value``, or else its class."""
+    for scope in _scopes(cls):
+        for name, held in scope.items():
+            if held is value and _is_importable(scope, name):
+                return scope, name
+    return next(_scopes(cls)), cls.__name__
 
 
 def _is_importable(scope: dict[str, Any], name: str) -> bool:
@@ -147,14 +160,19 @@ def _import_source(source: str) -> ModuleType:
     path = Path(source).resolve()
     if users := [file for file in files_of(source) if not _is_hearsay_file(file)]:
         folders = [path.parent] if source.endswith(".py") else []
-        folders += [Path.cwd()] if users[0].is_relative_to(Path.cwd()) else []
-        sys.path += [it for it in dict.fromkeys(map(str, folders)) if it not in sys.path]
+        if users[0].is_relative_to(Path.cwd()):
+            folders.append(Path.cwd())
+        sys.path += [
+            folder for folder in dict.fromkeys(map(str, folders)) if folder not in sys.path
+        ]
     if not source.endswith(".py"):
         return importlib.import_module(source)
+
     name = path.stem if _can_import_by_stem(path) else f"hearsay_system_{path.stem}"
     for known in (sys.modules.get(name), sys.modules.get("__main__")):
         if known is not None and Path(getattr(known, "__file__", None) or "").resolve() == path:
             return known
+
     spec = importlib.util.spec_from_file_location(name, path)
     assert spec is not None
     assert spec.loader is not None

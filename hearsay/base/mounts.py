@@ -27,15 +27,19 @@ class Mount(NamedTuple):
 @lru_cache(maxsize=4096)  # A node in an image waits for this at each of its trapped calls.
 def translate_path(name: str, theirs: bytes, ours: bytes) -> str:
     """Return our name for another process's file, if we have one, given both ``mountinfo``."""
+    # First find where the file lies within its file system, and then where we have mounted that.
     path = Path(name)
     above = (mount for mount in reversed(parse_mounts(theirs)) if _is_below(path, mount.point))
     if (mount := max(above, key=lambda mount: len(mount.point.parts), default=None)) is None:
         return name
     inner = mount.root / path.relative_to(mount.point)
+
     same = (
-        it for it in parse_mounts(ours) if it.device == mount.device and _is_below(inner, it.root)
+        own
+        for own in parse_mounts(ours)
+        if own.device == mount.device and _is_below(inner, own.root)
     )
-    names = [str(it.point / inner.relative_to(it.root)) for it in same]
+    names = [str(own.point / inner.relative_to(own.root)) for own in same]
     return name if name in names or not names else names[0]
 
 
@@ -97,13 +101,14 @@ def move_into(directory: Path, source: Path) -> None:
 @lru_cache(maxsize=128)
 def parse_mounts(mountinfo: bytes) -> Sequence[Mount]:
     """Return the mounts that a process sees, the latest last."""
+    # A line is "36 35 98:0 /root /point rw,noatime master:1 - ext3 /dev/sda1 rw"; see proc(5).
     rows = (line.split() for line in mountinfo.splitlines())
     return [
         Mount(
-            row[2].decode(),
-            _unescape(row[3]),
-            _unescape(row[4]),
-            os.fsdecode(row[row.index(b"-") + 1]),
+            device=row[2].decode(),
+            root=_unescape(row[3]),
+            point=_unescape(row[4]),
+            fstype=os.fsdecode(row[row.index(b"-") + 1]),
         )
         for row in rows
     ]
@@ -114,4 +119,4 @@ def _is_below(path: Path, folder: Path) -> bool:
 
 
 def _unescape(field: bytes) -> Path:
-    return Path(os.fsdecode(re.sub(rb"\\(\d{3})", lambda it: bytes([int(it[1], 8)]), field)))
+    return Path(os.fsdecode(re.sub(rb"\\(\d{3})", lambda octal: bytes([int(octal[1], 8)]), field)))

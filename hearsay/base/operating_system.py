@@ -14,7 +14,9 @@ from hearsay.base.errors import EnvironmentFailure
 def cpu_count() -> int:
     """Return the number of cores that this process may use; a cgroup's quota is rounded up."""
     if hasattr(os, "sched_getaffinity"):
-        return min([len(os.sched_getaffinity(0)), *(math.ceil(it.cores) for it in cpu_quotas())])
+        return min(
+            [len(os.sched_getaffinity(0)), *(math.ceil(quota.cores) for quota in cpu_quotas())]
+        )
     return os.cpu_count() or 1
 
 
@@ -42,7 +44,7 @@ def idle_seconds() -> float:
 
 def throttled_seconds() -> float:
     """Return the length of all periods in which a cgroup of this process has used up its quota."""
-    return sum(it.throttled_s for it in cpu_quotas())
+    return sum(quota.throttled_s for quota in cpu_quotas())
 
 
 def run_queue_seconds() -> float:

@@ -34,11 +34,12 @@ def did_you_mean(name: str, known: Iterable[str]) -> str:
     ``name``: "edn" finds "jepsen-edn".
     """
     typed, stem = _normalize(name), name.rstrip(digits)  # n10 is no misspelling of n1.
-    names = {_normalize(each): each for each in known if each.rstrip(digits) != stem}
+    names = {_normalize(other): other for other in known if other.rstrip(digits) != stem}
+
     close = get_close_matches(typed, names, n=1, cutoff=_SIMILARITY_MIN)
-    close += [each for each in names if sorted(each) == sorted(typed)]
-    longer = (each for each in names if len(typed) > 2 and f"-{typed}" in f"-{each}")
-    close += sorted(longer, key=len)
+    close += [other for other in names if sorted(other) == sorted(typed)]
+    if len(typed) > 2:
+        close += sorted((other for other in names if f"-{typed}" in f"-{other}"), key=len)
     return f"did you mean {names[close[0]]}?" if close else ""
 
 

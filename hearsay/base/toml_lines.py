@@ -56,11 +56,12 @@ def parse(text: str) -> dict[str, Any]:
         raise MalformedToml(
             _line_with(_DEEP_NESTING, text), (), "values are nested too deeply"
         ) from error
+
     for field, number in numbers:
-        if not (abs(number) <= NUMBER_MAX if isinstance(number, int) else isfinite(number)):
-            is_integer = isinstance(number, int)
-            problem = "the number exceeds 64 bits" if is_integer else f"{number} is not finite"
-            raise MalformedToml(line_of(text, field), field, problem)
+        if isinstance(number, int) and abs(number) > NUMBER_MAX:
+            raise MalformedToml(line_of(text, field), field, "the number exceeds 64 bits")
+        if isinstance(number, float) and not isfinite(number):
+            raise MalformedToml(line_of(text, field), field, f"{number} is not finite")
     return document
 
 

@@ -86,6 +86,7 @@ class UserException(Exception):
         self.message: Final = f"{type(error).__name__}: {text}" if text else type(error).__name__
         super().__init__(f"{self.message} ({location})" if location else self.message)
         self.__cause__ = error
+
         if unloadable is not None:  # From ctypes it is an OSError, but no node is to blame.
             self.is_user_error = True
         elif isinstance(error, Exception):
@@ -145,7 +146,8 @@ class WatchdogThread:
         try:
             self._jobs.put((work, results))
             result, error = _wait_for(results, thread, label, seconds)
-        except BaseException:  # In a notebook, it would spin on for as long as the process lives.
+        except BaseException:
+            # Interrupt the thread.  In a notebook it would spin for as long as the process lives.
             self._thread = None
             ctypes.pythonapi.PyThreadState_SetAsyncExc(
                 ctypes.c_ulong(thread.ident or 0), ctypes.py_object(KeyboardInterrupt)
@@ -182,7 +184,8 @@ def _wait_for(results: SimpleQueue[T], thread: threading.Thread, label: str, sec
         try:
             return results.get(timeout=seconds / _HANG_SAMPLES)
         except Empty:
-            frame = next((each for each in _stack(thread) if _is_user_code(each.f_code)), None)
+            # The outermost frame of user code stays the same object for as long as one call lasts.
+            frame = next((frame for frame in _stack(thread) if _is_user_code(frame.f_code)), None)
             samples = samples + 1 if frame is not None and frame is previous else 0
             previous = frame
     raise UserCodeFailed(f"{label} did not return within {seconds:g} s ({blocked_at(thread)})")
