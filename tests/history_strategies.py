@@ -322,7 +322,7 @@ class SequentialObject:
         self._accounts = {"x": 10, "y": 10, "z": 10}
         self._store: dict[str, SequentialObject] = {}
 
-    def apply(self, call: Call | MicroOp) -> Outcome:
+    def apply(self, call: Call | MicroOp) -> Outcome:  # noqa: C901  It is a flat match.
         match call:
             case Read():
                 return Ok(self._read())

@@ -50,7 +50,7 @@ if libc.syscall(*map(long, (seccomp, set_mode_filter, new_listener)), program) <
 """
 _VDSO_TRIAL = """
 import os
-start = next(int(it.split("-")[0], 16) for it in open("/proc/self/maps") if "[vdso]" in it)
+start = next(int(row.split("-")[0], 16) for row in open("/proc/self/maps") if "[vdso]" in row)
 memory = os.open("/proc/self/mem", os.O_RDWR)
 os.pwrite(memory, os.pread(memory, 1, start), start)
 """

@@ -130,7 +130,7 @@ def as_kill(fault: Fault) -> Kill | None:
     return None
 
 
-def simpler_faults(fault: Fault) -> Iterator[Fault]:
+def simpler_faults(fault: Fault) -> Iterator[Fault]:  # noqa: C901  It is a flat match.
     """Yield faults that do a part of what ``fault`` does, or the same with rounder numbers.
 
     The simplest comes first.  None is harsher or of another manner, as a cut is for a slow link:

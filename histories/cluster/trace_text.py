@@ -35,7 +35,7 @@ _RESIGNATION_REASONS: Final = {
 }
 
 
-def describe_event(event: NodeEvent) -> str:
+def describe_event(event: NodeEvent) -> str:  # noqa: C901  It is a flat match.
     """Return an event in words, such as "appended entry 7 of term 2"."""
     match event:
         case Booted():

@@ -292,7 +292,7 @@ _CALLS: Final = (
 )
 
 
-def _make_call(f: str, key: str, arguments: list[Scalar]) -> Call | MicroOp | None:
+def _make_call(f: str, key: str, arguments: list[Scalar]) -> Call | MicroOp | None:  # noqa: C901  It is a flat match.
     """Return the call of the function ``f``; ``None`` if it does not take these ``arguments``."""
     match f, arguments:
         case "read", []:

@@ -132,7 +132,7 @@ def parse_target(text: str) -> Target:
     return TARGETS_BY_NAME[text] if text in TARGETS_BY_NAME else Role(text.removeprefix("role:"))
 
 
-def resolve(
+def resolve(  # noqa: C901  It is a flat match.
     target: Target,
     nodes: Sequence[NodeId],
     leader: NodeId | None,
@@ -190,7 +190,7 @@ def minority_size(node_count: int) -> int:
     return (node_count - 1) // 2
 
 
-def describe_target(target: Target) -> str:
+def describe_target(target: Target) -> str:  # noqa: C901  It is a flat match.
     """Return a target as the object of a sentence, such as "the leader" or "n0 and n2"."""
     match target:
         case Named(nodes=nodes):

@@ -217,7 +217,7 @@ Condition: TypeAlias = (
 )
 
 
-def describe_condition(condition: Condition) -> str:
+def describe_condition(condition: Condition) -> str:  # noqa: C901  It is a flat match.
     """Describe the condition for people, for example "slower by 60 ± 20 ms (pareto)"."""
     match condition:
         case Cut():

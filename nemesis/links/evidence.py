@@ -103,7 +103,7 @@ def describe_counts(deltas: Sequence[Mapping[str, int]]) -> str:
     return ", ".join(parts) or "nothing was dropped, delayed or broken"
 
 
-def _effect_counters(condition: Condition) -> tuple[str, ...]:
+def _effect_counters(condition: Condition) -> tuple[str, ...]:  # noqa: C901  It is a flat match.
     """Return the names of the counters that grow when ``condition`` affects traffic."""
     match condition:
         case Cut() | Flapping():

@@ -182,7 +182,7 @@ class LinkState:
         self.connections_max: int | None = None
         self.call_conditions: tuple[Lossy | RpcFault, ...] = ()
 
-    def _add_effect(self, condition: Condition) -> None:
+    def _add_effect(self, condition: Condition) -> None:  # noqa: C901  It is a flat match.
         """Combine ``condition`` with the others: latencies add up, and the tightest limit wins."""
         match condition:
             case Cut():

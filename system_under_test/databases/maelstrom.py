@@ -54,7 +54,7 @@ class Client(MaelstromClient):
         super().__init__(node)
         self.workload = node.workload
 
-    def call(self, call: Call) -> Outcome:
+    def call(self, call: Call) -> Outcome:  # noqa: C901  It is a flat match.
         match call:
             case Txn(micro=(Write(value=value), Read())) if self.workload == "echo":
                 return Ok(self.echo(value))

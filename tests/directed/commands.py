@@ -37,7 +37,7 @@ def commands(args: Sequence[str]) -> tuple[Command, ...]:
     return tuple(_command(part.split()) for part in " ".join(args).split(" + "))
 
 
-def _command(args: Sequence[str]) -> Command:
+def _command(args: Sequence[str]) -> Command:  # noqa: C901  It is a flat match.
     match args:
         case ["put", assignment]:
             key, written = assignment.split("=")

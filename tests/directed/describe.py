@@ -71,7 +71,7 @@ def effect(e: Effect) -> str:
             assert_never(e)
 
 
-def event(e: trace.NodeEvent) -> str:
+def event(e: trace.NodeEvent) -> str:  # noqa: C901  It is a flat match.
     match e:
         case trace.Booted(incarnation=incarnation, term=term, last_index=last_index):
             vote, last = e.vote or "-", f"{e.last_term}/{last_index}"

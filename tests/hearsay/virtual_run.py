@@ -116,7 +116,7 @@ class Run:
                 until = self.now
         self.now = until
 
-    def obey(self, effects: tuple[Effect, ...]) -> None:
+    def obey(self, effects: tuple[Effect, ...]) -> None:  # noqa: C901  It is a flat match.
         for effect in effects:
             assert not (self.effects and isinstance(self.effects[-1][1], Finished))
             self.effects.append((self.now, effect))

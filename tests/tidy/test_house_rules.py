@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import ast
+import re
 from collections.abc import Iterator
 from typing import Any
 
@@ -10,7 +11,7 @@ import typer
 
 from hearsay.cli.main import create_app
 from tests.tidy.committed import unwanted
-from tests.tidy.source_tree import nodes, python_files, relative
+from tests.tidy.source_tree import nodes, parsed, python_files, relative
 
 # These files define ``__hash__``, and no order depends on it.
 MAY_CALL_HASH = {
@@ -36,6 +37,24 @@ def test_hash_is_called_only_to_define_a_hash() -> None:
         if isinstance(node, ast.Call) and isinstance(node.func, ast.Name) and node.func.id == "hash"
     }
     assert callers == MAY_CALL_HASH
+
+
+def _is_named_it(node: ast.AST) -> bool:
+    match node:
+        case ast.Name(id="it") | ast.arg(arg="it"):
+            return True
+        case _:
+            return False
+
+
+def test_no_variable_is_named_it() -> None:
+    binding = re.compile(r"\b(for|lambda|as)\b[\w, ()*]* it\b[,:)]|\bit (in|:?=) |[(,] ?it: ")
+    assert [
+        relative(path)
+        for path in python_files()
+        if binding.search(path.read_text(encoding="utf-8"))  # Parsing all files takes seconds.
+        if any(map(_is_named_it, ast.walk(parsed(path))))
+    ] == []
 
 
 def test_every_command_and_option_has_help() -> None:

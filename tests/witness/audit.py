@@ -105,14 +105,7 @@ def violations(entry: Entry, periods: Sequence[Period]) -> Iterator[str]:
     kinds = {fault.kind for fault in throughout if entry.node in fault.nodes}
     match entry.kind:
         case "received":
-            kinds |= {fault.kind for fault in throughout if entry.detail in fault.nodes}
-            if any((entry.detail, entry.node) in fault.cuts for fault in throughout):
-                yield "nothing crosses a cut"
-            if "connections:refuse" in kinds:
-                yield "a refusing link carries nothing"
-            is_slow = not kinds.isdisjoint(("slow", "slow:uniform"))
-            if is_slow and entry.ended_ns - entry.began_ns < LATENCY_NS:
-                yield "a slow link is slow"
+            yield from _link_violations(entry, throughout)
         case "stored":
             if "disk:read-only" in kinds:
                 yield "a read-only disk stores nothing"
@@ -121,10 +114,7 @@ def violations(entry: Entry, periods: Sequence[Period]) -> Iterator[str]:
             if CAUSES.get(entry.detail) not in causes:
                 yield "a disk has only the errors of its faults"
         case "lost":
-            if entry.detail != "unsynced":
-                yield "synced data survive"
-            elif not any(period.fault.kind.startswith("power") for period in earlier):
-                yield "only a power loss takes unsynced data"
+            yield from _loss_violations(entry, earlier)
         case "waited":
             if "pause" in kinds:
                 yield "a paused node does nothing"
@@ -132,6 +122,25 @@ def violations(entry: Entry, periods: Sequence[Period]) -> Iterator[str]:
             yield entry.detail
         case _:
             assert_never(entry.kind)
+
+
+def _link_violations(entry: Entry, faults: Sequence[FaultBegan]) -> Iterator[str]:
+    """Check a message that was received while ``faults`` were in force."""
+    kinds = {fault.kind for fault in faults if {entry.node, entry.detail} & set(fault.nodes)}
+    if any((entry.detail, entry.node) in fault.cuts for fault in faults):
+        yield "nothing crosses a cut"
+    if "connections:refuse" in kinds:
+        yield "a refusing link carries nothing"
+    is_slow = not kinds.isdisjoint(("slow", "slow:uniform"))
+    if is_slow and entry.ended_ns - entry.began_ns < LATENCY_NS:
+        yield "a slow link is slow"
+
+
+def _loss_violations(entry: Entry, earlier: Sequence[Period]) -> Iterator[str]:
+    if entry.detail != "unsynced":
+        yield "synced data survive"
+    elif not any(period.fault.kind.startswith("power") for period in earlier):
+        yield "only a power loss takes unsynced data"
 
 
 def missing_work(entries: Sequence[Entry], healed_ns: int) -> set[tuple[str, str]]:

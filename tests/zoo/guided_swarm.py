@@ -130,23 +130,33 @@ def bias_toward_triggers(
     last about as long as elections.
     """
     draft = _with_short_timeouts(rng, draft)
-    options, node = draft.options, draft.node
+    for adjust in (_with_run_options, _with_node_settings, _with_environment):
+        draft = adjust(rng, needs, draft)
+    return _with_one_long_fault(draft) if Need.HUB in needs else draft
+
+
+def _with_run_options(rng: random.Random, needs: Collection[Need], draft: PlanDraft) -> PlanDraft:
+    options = draft.options
     kinds = {kind for need in needs for kind in FAULTS_FOR.get(need, ())}
     if kinds:
         options = structs.replace(options, faults=tuple(sorted(kinds)))
     for need, workloads in WORKLOADS_FOR.items():
         if need in needs:
             options = structs.replace(options, workload=rng.choice(workloads))
-    if Need.READS in needs:
+    if Need.READS in needs or Need.OVERLOAD in needs:
         options = structs.replace(options, concurrency=20)
     chosen = {name: value for need in needs for name, value in OPTIONS_FOR.get(need, {}).items()}
     options = structs.replace(options, workload_options=chosen)
     if Need.LEASE_READS in needs:
         options = structs.replace(options, reads=Consistency.LEASE.value)
+    return replace(draft, options=options)
+
+
+def _with_node_settings(rng: random.Random, needs: Collection[Need], draft: PlanDraft) -> PlanDraft:
+    node = draft.node
     if Need.COMPACTION in needs:
         node = node | sample_compaction(rng)
     if Need.OVERLOAD in needs:
-        options = structs.replace(options, concurrency=20)
         node = {
             name: node[name] for name in node if name not in COMPACTION_SETTINGS
         } | sample_byte_limits(rng)
@@ -154,13 +164,17 @@ def bias_toward_triggers(
         node = node | {"entries_max": rng.choice((1, 2))}
     if Need.CHAINS in needs:
         node = node | {"children_max": 1}
-    draft = replace(draft, options=options, node=node)
+    draft = replace(draft, node=node)
     if Need.LARGE_ENTRIES in needs:
         draft = with_large_entries(draft, 5_000)
     if Need.GATEWAY in needs:
         draft = replace(draft, forwarding=True)
     if Need.FULL_DISK in needs:
         draft = replace(draft, limits=replace(draft.limits, ballast_bytes=2_000))
+    return draft
+
+
+def _with_environment(rng: random.Random, needs: Collection[Need], draft: PlanDraft) -> PlanDraft:
     if Need.CLOCK_DRIFT in needs:
         draft = _with_clock_drift(rng, draft)
     if Need.DELAY in needs:
@@ -175,7 +189,7 @@ def bias_toward_triggers(
         draft = replace(draft, options=structs.replace(draft.options, rate_hz=LOW_RATE_HZ))
     if Need.FAULT_FREE_PERIOD in needs:
         draft = _with_reliable_io(rng, draft)
-    return _with_one_long_fault(draft) if Need.HUB in needs else draft
+    return draft
 
 
 def _with_short_timeouts(rng: random.Random, draft: PlanDraft) -> PlanDraft:

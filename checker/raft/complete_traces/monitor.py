@@ -262,7 +262,7 @@ class _NodeMonitor:
         )
         return True
 
-    def _dispatch(self, event: NodeEvent, log: Prefix | None, ref: TraceRef) -> None:
+    def _dispatch(self, event: NodeEvent, log: Prefix | None, ref: TraceRef) -> None:  # noqa: C901  It is a flat match.
         """Pass ``event`` to the checks that concern it.
 
         For ``SnapshotInstalled``, ``log`` is the log prefix that the snapshot covers.

@@ -275,7 +275,7 @@ class _NodeMonitor:
             self._violations.checked.add(Invariant.COMMITTED_KEPT)
         self._dispatch(event, entry, last, witness)
 
-    def _dispatch(
+    def _dispatch(  # noqa: C901  It is a flat match.
         self, event: PartialEvent, entry: KnownEntry, last: KnownEntry | None, witness: Witness
     ) -> None:
         """Check ``event``; ``entry`` is made from its ``index``, ``last`` from ``last_index``."""

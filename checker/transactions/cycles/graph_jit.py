@@ -162,7 +162,7 @@ def components(out: Adjacency) -> tuple[int, Int32s]:
     return found, component
 
 
-def shortest_cycle(
+def shortest_cycle(  # noqa: C901  It is a hot loop.
     graph: SearchGraph, pattern: Pattern, first: int, length_max: int, tree: SearchTree
 ) -> tuple[int, int]:
     """Search breadth first for a cycle that begins with the edge ``first`` and fits ``pattern``.

@@ -106,7 +106,7 @@ def explore(
     return count, has_goal
 
 
-def replay(
+def replay(  # noqa: C901  It is a hot loop.
     execution: Execution, accesses: Accesses, open_reads: OpenReads, first: int, log_size: int
 ) -> tuple[int, int, int, int]:
     """Execute the nodes from position ``first`` on, until two writes of a key clash.

@@ -118,7 +118,7 @@ def _raw_request(call: Call) -> Request:
             raise UnsupportedCall(call)
 
 
-def _request(call: Call, consistency: Consistency) -> Request:
+def _request(call: Call, consistency: Consistency) -> Request:  # noqa: C901  It is a flat match.
     match call:
         case Read(key=key) | Contains(key=key):
             return ReadKeys((key,), consistency)

@@ -62,7 +62,7 @@ def read_run_log(run: RunDirectory) -> list[LogLine]:
     return list(merged)
 
 
-def journal_lines(events: Sequence[Event]) -> Iterator[LogLine]:
+def journal_lines(events: Sequence[Event]) -> Iterator[LogLine]:  # noqa: C901  It is a flat match.
     calls = {event.op: event.call for event in events if isinstance(event, Invoked)}
     faults: dict[int, FaultBegan] = {}
     for event in events:

@@ -295,7 +295,7 @@ class LiveRun(RunListener):
         for event in events:
             self._watcher.on_event(event)
 
-    def _apply_effect(
+    def _apply_effect(  # noqa: C901  It is a flat match.
         self, effect: Effect, events: list[Event], calls: dict[ProcessId, Call]
     ) -> None:
         """Perform ``effect``, or add it to the ``events`` or the ``calls`` of its batch."""

@@ -201,7 +201,7 @@ def _completion_type(call: Call, outcome: Outcome) -> tuple[str, str | None]:
             assert_never(outcome)
 
 
-def _value(call: Call, answers: tuple[Value, ...] | None, *, is_bank: bool) -> str:
+def _value(call: Call, answers: tuple[Value, ...] | None, *, is_bank: bool) -> str:  # noqa: C901  It is a flat match.
     """Return the ``:value`` of a completion, or of an invocation if ``answers`` is ``None``."""
     output = answers[0] if answers else None
     match call:

@@ -122,7 +122,7 @@ def entries(items: tuple[Entry, ...]) -> str:
     return f"[{', '.join(map(entry, items))}]"
 
 
-def body(b: Body) -> str:
+def body(b: Body) -> str:  # noqa: C901  It is a flat match.
     match b:
         case Heartbeat(probe=probe):
             return "Heartbeat" if probe is None else f"Heartbeat, probe {probe}"

@@ -55,7 +55,7 @@ class SentKinds:
             self._flags[_FLAG_INDEXES[kind]] = 1
 
 
-def find_unusual(values: Iterable[object]) -> Iterator[tuple[UnusualKind, object]]:
+def find_unusual(values: Iterable[object]) -> Iterator[tuple[UnusualKind, object]]:  # noqa: C901  It is a flat match.
     """Yield (kind, part) for each unusual part of ``values``."""
     for value in values:
         match value:

@@ -77,7 +77,7 @@ def facts_of(traces: Mapping[str, Sequence[NodeEvent]], known: Mapping[int, Log]
     return facts
 
 
-def _take(facts: Facts, name: str, node: _Node, event: NodeEvent) -> None:
+def _take(facts: Facts, name: str, node: _Node, event: NodeEvent) -> None:  # noqa: C901  It is a flat match.
     match event:
         case Booted():
             begun = (log[: event.last_index] for log in reversed(node.past))
@@ -184,13 +184,24 @@ def violated(
 
 def _violated(facts: Facts) -> Iterator[str]:
     yield from facts.local
-    for (term, one, _), (other_term, other, _) in combinations(facts.elections, 2):
-        if term == other_term and one != other:
-            yield "election safety"
+    yield from _logs_violated(facts)
+    yield from _leaders_violated(facts)
+    yield from _state_violated(facts)
+    yield from _commit_violated(facts)
+    yield from _claims_violated(facts)
+
+
+def _logs_violated(facts: Facts) -> Iterator[str]:
     for log, other_log in combinations(facts.logs, 2):
         for index in range(1, min(len(log), len(other_log)) + 1):
             if log[index - 1][0] == other_log[index - 1][0] and log[:index] != other_log[:index]:
                 yield "log matching"
+
+
+def _leaders_violated(facts: Facts) -> Iterator[str]:
+    for (term, one, _), (other_term, other, _) in combinations(facts.elections, 2):
+        if term == other_term and one != other:
+            yield "election safety"
     for required, _, log, _ in facts.decisions:
         for term, _, leader_log in facts.elections:
             if required < term and not _begins(leader_log, log):
@@ -199,6 +210,9 @@ def _violated(facts: Facts) -> Iterator[str]:
         for term, _, leader_log in facts.elections:
             if required < term and not _begins(leader_log, log):
                 yield "acknowledged entries are kept"
+
+
+def _state_violated(facts: Facts) -> Iterator[str]:
     for event, other_event in combinations(facts.applied, 2):
         if event.index == other_event.index:
             if (event.term, event.digest) != (other_event.term, other_event.digest):
@@ -208,7 +222,6 @@ def _violated(facts: Facts) -> Iterator[str]:
     for (log_digest, image), (other_log_digest, other_image) in combinations(facts.images, 2):
         if log_digest == other_log_digest and image != other_image:
             yield SNAPSHOT
-    yield from _commit_violated(facts)
 
 
 def _commit_violated(facts: Facts) -> Iterator[str]:
@@ -227,6 +240,11 @@ def _commit_violated(facts: Facts) -> Iterator[str]:
         } - {leader}
         if len(holders) + own < len(facts.members) // 2 + 1:
             yield "commit rule"
+
+
+def _claims_violated(facts: Facts) -> Iterator[str]:
+    """Check that followers commit, and that nodes answer for, only what a leader has decided."""
+    decided = [log for _, _, log, _ in facts.decisions]
     for log in facts.claims:
         if log and not any(_begins(decision, log) for decision in decided):
             yield "commit rule"

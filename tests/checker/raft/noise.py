@@ -57,13 +57,27 @@ def _act(rng: random.Random, node: Script, nodes: tuple[Script, ...], wild: floa
     elif action == "persist":
         node.persist()
     elif action == "commit" and node.log:
-        # Usually the leader's whole log, or what another node committed.
-        index = len(node.log) if leads else min(len(node.log), max(n.commit for n in nodes))
-        index = rng.randint(1, len(node.log)) if rng.random() < wild else index
-        if index >= max(node.commit, 1) or rng.random() < wild:
-            node.commit_to(index, leads=leads if rng.random() >= wild else rng.random() < 0.5)
-            node.commit = max(node.commit, index)
-    elif action == "apply" and node.applied < min(node.commit, len(node.log)):
+        _commit(rng, node, nodes, wild)
+    elif action == "install":
+        _install(rng, node, rng.choice(nodes), wild)
+    elif action == "boot":
+        _reboot(rng, node, wild)
+    else:
+        _act_on_state_machine(rng, node, action, wild)
+
+
+def _commit(rng: random.Random, node: Script, nodes: tuple[Script, ...], wild: float) -> None:
+    # Usually the leader's whole log, or what another node committed.
+    leads = _leads(node)
+    index = len(node.log) if leads else min(len(node.log), max(n.commit for n in nodes))
+    index = rng.randint(1, len(node.log)) if rng.random() < wild else index
+    if index >= max(node.commit, 1) or rng.random() < wild:
+        node.commit_to(index, leads=leads if rng.random() >= wild else rng.random() < 0.5)
+        node.commit = max(node.commit, index)
+
+
+def _act_on_state_machine(rng: random.Random, node: Script, action: str, wild: float) -> None:
+    if action == "apply" and node.applied < min(node.commit, len(node.log)):
         skip = rng.random() < wild and node.applied + 2 <= len(node.log)
         result = 1 if rng.random() < wild else None
         node.apply(node.applied + 1 + skip, result=result)
@@ -74,10 +88,6 @@ def _act(rng: random.Random, node: Script, nodes: tuple[Script, ...], wild: floa
     elif action == "snapshot" and 0 < node.applied <= len(node.log):
         ahead = rng.random() < wild and node.applied < len(node.log)
         node.take_snapshot(node.applied + ahead, image=3 if rng.random() < wild else None)
-    elif action == "install":
-        _install(rng, node, rng.choice(nodes), wild)
-    elif action == "boot":
-        _reboot(rng, node, wild)
 
 
 def _leads(node: Script) -> bool:

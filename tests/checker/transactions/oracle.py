@@ -231,13 +231,9 @@ def is_read_uncommitted(
     writer = {(step.key, step.element): op for step, op in appends if isinstance(step, Append)}
     if len(writer) < len(appends):
         return None
-    reads = [(key, seen) for op in history.ops for key, seen, _ in _reads(op)]
-    longest: dict[str, tuple[Scalar, ...]] = {}
-    for key, seen in reads:
-        if isinstance(seen, tuple):
-            shorter, longest[key] = sorted((longest.get(key, ()), seen), key=len)
-            if longest[key][: len(shorter)] != shorter:
-                return None
+    longest = _longest_lists(history)
+    if longest is None:
+        return None
 
     for (one, op), (two, other) in combinations(appends, 2):
         assert isinstance(one, Append)
@@ -261,6 +257,18 @@ def is_read_uncommitted(
         return True
 
     return any(fits(order) for ops in _committed(history) for order in permutations(ops))
+
+
+def _longest_lists(history: History) -> dict[str, tuple[Scalar, ...]] | None:
+    """Return the longest list that was read of each key, if all its others are prefixes of it."""
+    reads = [(key, seen) for op in history.ops for key, seen, _ in _reads(op)]
+    longest: dict[str, tuple[Scalar, ...]] = {}
+    for key, seen in reads:
+        if isinstance(seen, tuple):
+            shorter, longest[key] = sorted((longest.get(key, ()), seen), key=len)
+            if longest[key][: len(shorter)] != shorter:
+                return None
+    return longest
 
 
 def _last_append(op: Op, key: str) -> Scalar:

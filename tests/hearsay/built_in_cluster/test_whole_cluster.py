@@ -68,7 +68,8 @@ def test_the_huge_request_fails_only_if_nodes_cannot_pull_it(
     if has_default_limit:
         (tmp_path / "sitecustomize.py").write_text(
             f"import {rpc.__name__} as rpc\n"
-            "rpc.CHANNEL_OPTIONS = [it for it in rpc.CHANNEL_OPTIONS if 'receive' not in it[0]]\n"
+            "options = rpc.CHANNEL_OPTIONS\n"
+            "rpc.CHANNEL_OPTIONS = [option for option in options if 'receive' not in option[0]]\n"
         )
         monkeypatch.setenv("PYTHONPATH", str(tmp_path))
     settings = {"huge_request": "yes", "request_timeout_ms": 2000}

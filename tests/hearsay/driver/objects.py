@@ -47,7 +47,7 @@ def execute(data: Data, call: Call) -> Outcome:
     return Ok()
 
 
-def _execute_step(data: Data, step: Call) -> Iterator[object]:
+def _execute_step(data: Data, step: Call) -> Iterator[object]:  # noqa: C901  It is a flat match.
     key = step.key
     held = data.get(key)
     items = held or ()

@@ -153,7 +153,7 @@ def test_in_a_container_a_write_is_short_or_the_run_ends(tmp_path: Path, extra_u
         assert not program.failures
         assert program.do("os.writev(c, [b'3', b'456']); assert not os.get_inheritable(c)") == "ok"
         disk.lift(Full())
-        assert program.do("for it in (a, b, c): os.write(it, b'.')") == "ok"
+        assert program.do("for fd in (a, b, c): os.write(fd, b'.')") == "ok"
         contents = [(tmp_path / name).read_text() for name in "abc"]
         assert contents == ["1234.", "12.4", "123456." if extra_use else "1234."]
         assert any("--cap-add SYS_PTRACE" in str(failure) for failure in program.failures) == bool(

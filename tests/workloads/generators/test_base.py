@@ -68,7 +68,7 @@ def run(generator: Generator, answers: Answer, concurrency: int = 5) -> list[Sim
 
 
 @st.composite
-def generators(draw_: st.DrawFn, depth: int = 3, keys: str = "xyz") -> Generator:
+def generators(draw_: st.DrawFn, depth: int = 3, keys: str = "xyz") -> Generator:  # noqa: C901  It is a flat match.
     """Draw any small generator that comes to an end."""
     if depth == 0:
         return Calls(map(Read, draw_(st.lists(st.sampled_from(keys), min_size=1, max_size=5))))

@@ -119,7 +119,7 @@ class ReadsBeforeConcurrent(Patched):
             StateMachine,
             "_execute_txn",
             "view.get(operation.key)",
-            "_older_if(any(type(it) is not Get for it in micro), view.get(operation.key))",
+            "_older_if(any(type(step) is not Get for step in micro), view.get(operation.key))",
             uses=(_older_if,),
         ),
     )
