@@ -1,7 +1,7 @@
 """Hypothesis strategies for calls, outcomes and histories of every kind of object.
 
-There are two strategies for histories.  ``histories`` obeys the laws of ``Op`` but draws random
-answers, so most of its histories are not linearizable.  In ``linearizable_histories`` every
+There are two strategies for histories.  ``histories`` obeys the invariants of ``Op`` but draws
+random answers, so most of its histories are not linearizable.  In ``linearizable_histories`` every
 operation takes effect on a sequential object at one instant within its interval.  This module needs
 Hypothesis, a development dependency.  Strategies are cached, because building one takes much longer
 than drawing from it.

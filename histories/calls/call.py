@@ -327,7 +327,7 @@ MicroOp: TypeAlias = Read | Write | Append | Scan | Send | Poll | Commit | ListC
 """One step of a transaction.  Each step names its own key."""
 
 
-ABORT_KEY: Final = "spoilt"
+ABORT_KEY: Final = "abort"
 """A special key: appending to it makes the store refuse the whole transaction."""
 
 

@@ -126,7 +126,7 @@ class Outage:
         chosen = view.rng.sample(members, budget)
         nodes = tuple(node for node in hit.nodes if node in chosen or node not in members)
         note = (
-            "some nodes were spared to keep a majority:"
+            "some nodes were left alone to keep a majority:"
             f" {_describe_nodes(others, 'already unavailable')}"
         )
         return ResolvedTarget(nodes, _join_notes(hit.note, note))

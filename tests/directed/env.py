@@ -133,7 +133,7 @@ class InteractionEnv:
         del args
         # Every message leaves as soon as there is a reason for it, unless ``option`` changes that.
         self.config = NodeConfig(
-            id=NodeId("n0"), members=(NodeId("n0"),), commit_news_delay_ns=Nanos(0)
+            id=NodeId("n0"), members=(NodeId("n0"),), commit_notice_delay_ns=Nanos(0)
         )
         self.actors: dict[str, Actor] = {}
         self.in_flight: list[Message] = []

@@ -1,7 +1,7 @@
 """Tests of the Hypothesis strategies that draw histories.
 
-Every drawn history must be well-formed (see the laws of ``Op``). Histories that are correct by
-construction must be linearizable, while arbitrary ones sometimes are not.
+Every drawn history must be well-formed (see the invariants of ``Op``). Histories that are correct
+by construction must be linearizable, while arbitrary ones sometimes are not.
 """
 
 from __future__ import annotations

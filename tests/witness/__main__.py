@@ -1,4 +1,4 @@
-"""Audit the witness under random faults that overlap densely; exit with 1 if a law is violated."""
+"""Audit the witness under random faults that overlap densely; exit with 1 if a rule is violated."""
 
 from __future__ import annotations
 
@@ -58,9 +58,9 @@ def main() -> int:
         schedule.write_text(plan(TRIALS[trial], options.seconds, random.Random(options.seed)))
         network = "hosts" if trial == "hosts" else "proxies"
         found = audit(schedule, options.seconds + RECOVERY_S, network, image)
-        print(f"{trial}, seed {options.seed}: {len(found)} laws violated", flush=True)
-        for law, example in found.items():
-            print(f"  {law}: {example}")
+        print(f"{trial}, seed {options.seed}: {len(found)} rules violated", flush=True)
+        for rule, example in found.items():
+            print(f"  {rule}: {example}")
         has_failed |= bool(found)
     return int(has_failed)
 

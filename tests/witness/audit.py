@@ -46,7 +46,7 @@ class Period:
 def audit(
     schedule: Path, seconds: int, network: str = "proxies", image: str = ""
 ) -> dict[str, object]:
-    """Make a run beside ``schedule``; return each violated law with an example."""
+    """Make a run beside ``schedule``; return each violated rule with an example."""
     store = schedule.parent
     run = hearsay.run(
         Witness,
@@ -82,7 +82,7 @@ def audit(
         if line.endswith(b"}")
     ]
     found: dict[str, object] = {
-        law: entry for entry in entries for law in violations(entry, periods)
+        rule: entry for entry in entries for rule in violations(entry, periods)
     }
     found |= {
         f"{event.node} does not die by itself": event
@@ -95,7 +95,7 @@ def audit(
 
 
 def violations(entry: Entry, periods: Sequence[Period]) -> Iterator[str]:
-    """Yield the laws that ``entry`` violates."""
+    """Yield the rules that ``entry`` violates."""
     throughout = [period.fault for period in periods if period.covers(entry)]
     earlier = [
         period

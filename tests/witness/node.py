@@ -35,7 +35,7 @@ Kind: TypeAlias = Literal["received", "stored", "disk error", "lost", "waited", 
 
 
 class Entry(msgspec.Struct, frozen=True, kw_only=True):
-    """What a node saw between two true times; ``detail`` names a sender, an error or a law."""
+    """What a node saw between two true times; ``detail`` names a sender, an error or a rule."""
 
     node: str
     kind: Kind

@@ -228,7 +228,7 @@ def _with_slow_network(rng: random.Random, draft: PlanDraft) -> PlanDraft:
     election_ns = int(draft.node["election_timeout_min_ns"] or 0)
     return replace(
         draft,
-        node=draft.node | {"commit_news_delay_ns": election_ns // rng.choice((10, 2))},
+        node=draft.node | {"commit_notice_delay_ns": election_ns // rng.choice((10, 2))},
         network=NetworkOptions(
             latency_max_ns=int(election_ns * rng.choice((0.05, 0.1, 0.2))),
             jitter=rng.choice((1.0, 3.0)),
@@ -270,7 +270,7 @@ def _with_clock_drift(rng: random.Random, draft: PlanDraft) -> PlanDraft:
         "election_timeout_min_ns": election_ns,
         "election_timeout_max_ns": 6 * election_ns // 5,
         "heartbeat_interval_ns": election_ns // 10,
-        "commit_news_delay_ns": 0,
+        "commit_notice_delay_ns": 0,
     }
     draft = replace(draft, options=options, node=node, network=NetworkOptions(), disk=DiskOptions())
     draft = with_large_drift_bound(draft)

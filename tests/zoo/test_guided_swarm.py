@@ -98,7 +98,7 @@ def test_requests_are_few_and_faults_overlap_where_that_is_needed() -> None:
     soak_after(
         5,
         [
-            ("old-news-postpones", "availability: no leader"),
+            ("old-gossip-postpones", "availability: no leader"),
             ("same-timeout", "availability: election time-outs are not random"),
             ("wraps-empty-anew", "raft: log matching"),
             ("believes-failed-sync", "audits: disk errors are heeded"),

@@ -18,7 +18,7 @@ VALUES: Final[Mapping[str, tuple[int, ...]]] = {
     "election_spread_percent": (50, 100),
     "pull_wait_ms": (0, 200, 500, 500),
     "request_timeout_ms": (200, 500, 500),
-    "commit_news_delay_ms": (0, 10, 10, 50),
+    "commit_notice_delay_ms": (0, 10, 10, 50),
     "fanout": (1, 2, 4),
     "children_max": (1, 2),
     "entries_max": (1, 2, 256),
@@ -72,7 +72,7 @@ class Tuning:
     )
     pull_wait_ms: int = option(500, "time for which a pull waits for new entries")
     request_timeout_ms: int = option(500, "time that a node waits for another's answer", least=1)
-    commit_news_delay_ms: int = option(10, "time for which a new commit point waits for entries")
+    commit_notice_delay_ms: int = option(10, "time for which a new commit point waits for entries")
     fanout: int = option(4, "number of peers that get each round of gossip", least=1)
     children_max: int = option(0, "most nodes that pull from one node; 0 means no limit")
     entries_max: int = option(256, "most entries in one answer to a pull", least=1)

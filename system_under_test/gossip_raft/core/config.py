@@ -14,7 +14,7 @@ ELECTION_TIMEOUT_MIN: Final = Nanos(1_000_000_000)
 ELECTION_TIMEOUT_MAX: Final = Nanos(2_000_000_000)
 HEARTBEAT_INTERVAL: Final = Nanos(100_000_000)
 PULL_WAIT: Final = Nanos(500_000_000)
-COMMIT_NEWS_DELAY: Final = Nanos(10_000_000)
+COMMIT_NOTICE_DELAY: Final = Nanos(10_000_000)
 REQUEST_TIMEOUT: Final = Nanos(500_000_000)
 PAYLOAD_BYTES_MAX: Final = 8 * 1024 * 1024
 """The size limit of a request's commands, so that its log entry always fits in a message."""
@@ -64,8 +64,8 @@ class NodeConfig:
         fanout: Number of random peers that get each round (all peers, if there are fewer).
         pull_wait_ns: The longest time that a sync source may keep a pull waiting while it has
             nothing new to send (long polling).
-        commit_news_delay_ns: The time that a sync source waits before it answers a pull with only a
-            new commit point, in case new entries can be sent in the same answer.
+        commit_notice_delay_ns: The time that a sync source waits before it answers a pull with only
+            a new commit point, in case new entries can be sent in the same answer.
         entries_max: Maximum number of entries in one answer to a pull.
         batch_bytes_max: Approximate limit on the size of the entries in one answer to a pull, so
             that they fit in a message. A single entry is sent whatever its size. A larger snapshot
@@ -109,7 +109,7 @@ class NodeConfig:
     heartbeat_interval_ns: Nanos = HEARTBEAT_INTERVAL
     fanout: int = 4
     pull_wait_ns: Nanos = PULL_WAIT
-    commit_news_delay_ns: Nanos = COMMIT_NEWS_DELAY
+    commit_notice_delay_ns: Nanos = COMMIT_NOTICE_DELAY
     entries_max: int = 256
     batch_bytes_max: int = 1024 * 1024
     request_timeout_ns: Nanos = REQUEST_TIMEOUT
@@ -163,7 +163,7 @@ class NodeConfig:
         for field in ("batch_bytes_max", "request_bytes_max"):
             if getattr(self, field) > PAYLOAD_BYTES_MAX:
                 raise BadField(field, f"{getattr(self, field)} exceeds {PAYLOAD_BYTES_MAX}")
-        for field in ("pull_wait_ns", "commit_news_delay_ns", "log_keep", "indirect_probes"):
+        for field in ("pull_wait_ns", "commit_notice_delay_ns", "log_keep", "indirect_probes"):
             if getattr(self, field) < 0:
                 raise BadField(field, f"must not be negative, but is {getattr(self, field)}")
         if not 0 <= self.clock_drift_max_ppm < 1_000_000:

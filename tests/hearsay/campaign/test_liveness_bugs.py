@@ -89,7 +89,7 @@ def test_a_system_without_failover_must_say_so(tmp_path: Path, system: str, code
     summary = campaign(tmp_path, KILL_LEADERS, system)
     assert summary.exit_code == code
     assert any(
-        "automatic_failover" in doubt.detail for doubt in summary.inconclusive_reasons
+        "automatic_failover" in reason.detail for reason in summary.inconclusive_reasons
     ) == bool(code)
 
 

@@ -55,7 +55,7 @@ async def test_a_minority_is_fewer_when_others_are_out() -> None:
     assert len(held[1].nodes) == 1
     assert (
         held[1].detail
-        == "some nodes were spared to keep a majority: n0 and n2 are already unavailable"
+        == "some nodes were left alone to keep a majority: n0 and n2 are already unavailable"
     )
 
 

@@ -292,7 +292,7 @@ GUARDS: Final[dict[str, dict[str, tuple[str, ...]]]] = {
             "test_d5_the_sources_commit_point_counts_only_up_to_what_was_pulled_from_it",
         ),
         "(b) from gossip on the same branch": ("golden/commit_point_off_branch_is_refused",),
-        "news of it alone waits for entries": ("golden/commit_news_waits_for_entries",),
+        "news of it alone waits for entries": ("golden/commit_notice_waits_for_entries",),
     },
     "D6": {
         "pre-vote, refused by whoever hears a leader": (

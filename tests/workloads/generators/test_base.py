@@ -1,4 +1,4 @@
-"""The laws that every generator keeps, tested in virtual time."""
+"""The rules that every generator keeps, tested in virtual time."""
 
 from __future__ import annotations
 
@@ -104,7 +104,7 @@ def generators(draw_: st.DrawFn, depth: int = 3, keys: str = "xyz") -> Generator
 @given(generator=generators(), seed=st.integers(0, 99), concurrency=st.integers(1, 4))
 def test_any_generator_keeps_the_laws(generator: Generator, seed: int, concurrency: int) -> None:
     class Watched:
-        """Wraps a generator, and checks the laws in the docstring of ``generators.base``.
+        """Wraps a generator, and checks the rules in the docstring of ``generators.base``.
 
         It calls the generator twice at each step, to check that the result is the same.
         """
@@ -114,21 +114,21 @@ def test_any_generator_keeps_the_laws(generator: Generator, seed: int, concurren
 
         def next(self, context: Context) -> tuple[Invoke | Pending | Exhausted, Generator]:
             step, after = self.inner.next(context)
-            assert (step, after) == self.inner.next(context), "law 1"
+            assert (step, after) == self.inner.next(context), "rule 1"
             match step:
                 case Invoke(process=process):
-                    assert process in context.free, "law 2"
+                    assert process in context.free, "rule 2"
                 case Pending(until=until):
                     assert until > context.now
                     busy = len(context.free) < context.concurrency
                     assert busy or until < FOREVER, "pending for nothing"
                 case Exhausted():
-                    assert after.next(context)[0] == EXHAUSTED, "law 3"
+                    assert after.next(context)[0] == EXHAUSTED, "rule 3"
             return step, Watched(after)
 
         def update(self, completion: Completion) -> Generator:
             after = self.inner.update(completion)
-            assert after == self.inner.update(completion), "law 1"
+            assert after == self.inner.update(completion), "rule 1"
             return Watched(after)
 
     done = run(Watched(generator), chance(seed), concurrency)

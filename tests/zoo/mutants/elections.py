@@ -234,7 +234,7 @@ class QuorumOffByOne(Rules):
         return max(1, voter_count // 2)
 
 
-class BelievesOldNews(Patched):
+class BelievesOldGossip(Patched):
     """The node mistakes a repeated old gossip record for a sign of life.
 
     Mechanism: every mention of the leader postpones the election, not only a newer record, so nodes
@@ -490,13 +490,13 @@ MUTANTS = (
         rules=QuorumOffByOne,
     ),
     Mutant(
-        name="old-news-postpones",
+        name="old-gossip-postpones",
         catalogue_ids=("M16",),
         summary="Nodes postpone the election when they hear old gossip about a dead leader.",
         breaks=("liveness",),
         needs=(Need.CRASH, Need.FAULT_FREE_PERIOD),
         revealed_by=("claim",),
-        rules=BelievesOldNews,
+        rules=BelievesOldGossip,
     ),
     Mutant(
         name="former-leader-postpones",

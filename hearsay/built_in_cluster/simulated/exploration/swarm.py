@@ -318,7 +318,7 @@ def _sample_node_settings(rng: random.Random, election_ms: int) -> NodeSettings:
         "heartbeat_interval_ns": election_ms * rng.choice((100, 200, 200, 200)) // 1000 * MS,
         "pull_wait_ns": sample_setting(rng, "pull_wait_ms") * MS,
         "request_timeout_ns": sample_setting(rng, "request_timeout_ms") * MS,
-        "commit_news_delay_ns": sample_setting(rng, "commit_news_delay_ms") * MS,
+        "commit_notice_delay_ns": sample_setting(rng, "commit_notice_delay_ms") * MS,
         "fanout": sample_setting(rng, "fanout"),
         "entries_max": sample_setting(rng, "entries_max"),
     }

@@ -465,7 +465,7 @@ def _densify(
         "heartbeat_interval_ns": election_ns // rng.choice((3, 4)),
         "request_timeout_ns": election_ns * rng.choice((1, 2)),
         "pull_wait_ns": election_ns * rng.choice((1, 2)) // 2,
-        "commit_news_delay_ns": rng.choice((0, 10, 50)) * MS,
+        "commit_notice_delay_ns": rng.choice((0, 10, 50)) * MS,
         "fanout": rng.choice((1, 2, 4)),
         "entries_max": 256,
         **topology,

@@ -104,7 +104,7 @@ class PullServer:
         self._last_checked = (state.log.last, state.known_commit_index, state.term)
 
         # A puller that lacks only our commit point waits briefly, in case entries can go with it.
-        commit_deadline = Nanos(state.now + state.config.commit_news_delay_ns)
+        commit_deadline = Nanos(state.now + state.config.commit_notice_delay_ns)
         for puller, pull in tuple(self._pending.items()):
             if (
                 pull.deadline > commit_deadline

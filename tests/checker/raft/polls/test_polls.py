@@ -539,14 +539,14 @@ def test_without_indexes_only_a_fault_explains_a_long_second_claim() -> None:
     "name", ["two leaders", "different states", "a leader leads an older term"]
 )
 def test_statuses_that_look_wrong_at_the_end_are_in_doubt_until_they_are_right(name: str) -> None:
-    doubts = SuspectedViolations()
+    suspected = SuspectedViolations()
     for poll in BROKEN[name][0].polls:
         assert isinstance(poll, StatusPoll)
-        doubts.record_status(poll.node, poll.status)
-    assert doubts
+        suspected.record_status(poll.node, poll.status)
+    assert suspected
     for node in ("n0", "n1"):
-        doubts.record_status(node, Status(term=9, role="follower", applied_index=8, digest="c"))
-    assert not doubts
+        suspected.record_status(node, Status(term=9, role="follower", applied_index=8, digest="c"))
+    assert not suspected
 
 
 @pytest.mark.parametrize(
@@ -562,14 +562,14 @@ def test_statuses_that_look_wrong_at_the_end_are_in_doubt_until_they_are_right(n
 def test_logs_that_look_wrong_at_the_end_are_in_doubt(
     role: str, log: str, commit: int, *, is_in_doubt: bool
 ) -> None:
-    doubts = SuspectedViolations()
+    suspected = SuspectedViolations()
     for node, status, entries in (
         ("n0", Status(commit_index=2), "1/1 2/1"),
         ("n1", Status(role=role, commit_index=commit), log),
     ):
-        doubts.record_status(node, status)
-        doubts.record_log(node, [*map(_entry, entries.split())])
-    assert bool(doubts) == is_in_doubt
+        suspected.record_status(node, status)
+        suspected.record_log(node, [*map(_entry, entries.split())])
+    assert bool(suspected) == is_in_doubt
 
 
 def test_the_time_that_every_answer_takes_counts_towards_rest() -> None:

@@ -35,5 +35,5 @@ def test_a_goal_that_no_run_meets_makes_a_campaign_inconclusive(
     (tmp_path / "campaign.toml").write_text(text)
     done = hearsay("campaign", "campaign.toml", *options.split(), cwd=tmp_path)
     summary = read_summary(max(tmp_path.glob("runs/campaigns/campaign/*")))
-    assert [doubt.headline for doubt in summary.inconclusive_reasons] == missed, done.stdout
+    assert [reason.headline for reason in summary.inconclusive_reasons] == missed, done.stdout
     assert done.returncode == (ExitCode.INCONCLUSIVE if missed else ExitCode.VALID)

@@ -118,7 +118,7 @@ def test_the_worst_run_decides_and_a_missed_canary_makes_the_best_unknown(
 
 
 @pytest.mark.parametrize(
-    ("spared", "code", "message"),
+    ("unaffected", "code", "message"),
     [
         ({0, 2}, 0, "2 runs tested too little, for example because no fault took effect."),
         ({0, 2, 3}, 3, "3 runs, which is more than the permitted 5% of the simulated runs."),
@@ -126,18 +126,19 @@ def test_the_worst_run_decides_and_a_missed_canary_makes_the_best_unknown(
     ],
 )
 def test_runs_without_effect_are_counted_apart_up_to_a_share(
-    spared: set[int], code: int, message: str
+    unaffected: set[int], code: int, message: str
 ) -> None:
     runs = [
-        task_result(number, "no-effect" if number in spared else "valid") for number in range(41)
+        task_result(number, "no-effect" if number in unaffected else "valid")
+        for number in range(41)
     ]
     made = summary(*runs, CAUGHT, tasks=41)  # Task 1 is live, the other 40 are simulated.
-    assert (made.exit_code, made.counts["no-effect"], made.groups) == (code, len(spared), ())
+    assert (made.exit_code, made.counts["no-effect"], made.groups) == (code, len(unaffected), ())
     assert message in (describe_results(made)[-len(message) :], *overview_lines(made))
     assert message in render_campaign_page(made)
     tasks = [task(number, live=number == 1) for number in range(41)]
     cases = ET.fromstring(junit(made, tasks, findings(*runs)))  # noqa: S314
-    assert len(cases.findall(".//skipped")) == (1 in spared)
+    assert len(cases.findall(".//skipped")) == (1 in unaffected)
     errors = [case.attrib["classname"] for case in cases.findall(".//error/..")]
     assert errors == (["campaign"] if code else [])
 

@@ -245,8 +245,12 @@ def test_a_healed_system_must_not_fail_more_calls_than_before(
         # Time-outs leave room for so few calls that all writes of one key may fail by chance.
         # Nobody knows then whether that key has recovered, but no rate has risen.
         for number, store in enumerate(stores):
-            doubts = [event for event in store.journal() if type(event) is NotRecovered]
-            if results[number] == "not serving" and doubts and all(doubt.key for doubt in doubts):
+            failures = [event for event in store.journal() if type(event) is NotRecovered]
+            if (
+                results[number] == "not serving"
+                and failures
+                and all(event.key for event in failures)
+            ):
                 results[number] = "valid"
     # A lucky start can end the test early, in one to two runs of ten.
     assert results.count("valid") in ((3,) if is_valid else (0, 1))

@@ -125,7 +125,7 @@ def run(
 ) -> hearsay.RunResult:
     schedule = folder / "faults.toml"
     faults = (
-        f'[[fault]]\nat = {0.5 + number / 2}\nlasts = {lasts_s}\nkind = "{kind}"\ntarget = ["n0"]\n'
+        f'[[fault]]\nat = {0.5 + number}\nlasts = {lasts_s}\nkind = "{kind}"\ntarget = ["n0"]\n'
         for number, kind in enumerate(kinds)
     )
     schedule.write_text("".join(faults))

@@ -50,7 +50,7 @@ def test_the_defaults_are_valid_for_members_and_for_those_who_join() -> None:
             "children_max",
         ),
         ({"pull_wait_ns": -1}, "pull_wait_ns"),
-        ({"commit_news_delay_ns": -1}, "commit_news_delay_ns"),
+        ({"commit_notice_delay_ns": -1}, "commit_notice_delay_ns"),
         ({"election_timeout_min_ns": 1}, "election_timeout_min_ns"),
         ({"election_timeout_max_ns": 1}, "election_timeout_max_ns"),
     ],

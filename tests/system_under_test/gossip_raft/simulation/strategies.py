@@ -26,7 +26,7 @@ def node_settings() -> st.SearchStrategy[Mapping[str, int | str | None]]:
             optional={
                 "pull_wait_ns": st.sampled_from((0, 200 * MS, 500 * MS)),
                 "request_timeout_ns": st.sampled_from((200 * MS, 500 * MS)),
-                "commit_news_delay_ns": st.sampled_from((0, 10 * MS, 50 * MS)),
+                "commit_notice_delay_ns": st.sampled_from((0, 10 * MS, 50 * MS)),
                 "fanout": st.sampled_from((1, 2, 4)),
                 "entries_max": st.sampled_from((1, 2, 256)),
                 "snapshot_entries_max": st.sampled_from((1, 3, 10, 100)),
