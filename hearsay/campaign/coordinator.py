@@ -405,7 +405,7 @@ class Coordinator:
         waiting = [task for task in runs if task.number not in self._started]
         yield from filter(self._is_retry_due, waiting)
 
-        for task in self._shares.in_turn(task for task in waiting if task.retries is None):
+        for task in self._shares.in_turn(task for task in waiting if task.earlier_failure is None):
             if not task.is_random:
                 yield task
             elif useful := adapted(task, self._choices, self._impacts[task.configuration]):
@@ -413,17 +413,19 @@ class Coordinator:
 
     def _is_retry_due(self, task: Task) -> bool:
         """Return whether ``task`` repeats an earlier campaign's failure, and is still of use."""
-        if task.retries is None:
+        if task.earlier_failure is None:
             return False
         if not task.is_extra:  # The campaign has planned this very run anyway.
             return True
         if not self._started:  # The first retry is always made.
             return True
-        if self.results.has_come_back(self._earlier[task.retries].signature, task, self.tasks):
+        if self.results.has_come_back(
+            self._earlier[task.earlier_failure].signature, task, self.tasks
+        ):
             return False
 
         started = (self.tasks[number] for number in self._started)
-        retries = [task, *(other for other in started if other.retries is not None)]
+        retries = [task, *(other for other in started if other.earlier_failure is not None)]
         allowed_s = (self.spec.budget.reserve_s or math.inf) * self._workers.count
         return sum(map(self._actual_or_expected_s, retries)) <= allowed_s
 
@@ -432,7 +434,7 @@ class Coordinator:
         return task.expected_seconds if result is None else result.seconds
 
     def _has_time_for(self, task: Task) -> bool:
-        is_first_retry = task.retries is not None and not self._started
+        is_first_retry = task.earlier_failure is not None and not self._started
         is_required = is_first_retry or task.number in self._required or self._needs_lower_run()
         return is_required or self._fits(self._expected_s(RunJob(task=task)) + self._reserved_s())
 
@@ -444,7 +446,7 @@ class Coordinator:
 
     def _sizes_for(self, task: Task) -> dict[str, float]:
         """Return the rate and the times that suit the system, going by the runs so far."""
-        if task.retries is not None:  # With other times, it would have other faults.
+        if task.earlier_failure is not None:  # With other times, it would have other faults.
             return {}
 
         budget = self.spec.budget

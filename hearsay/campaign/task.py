@@ -42,11 +42,11 @@ class Task(Struct, frozen=True, kw_only=True):
         options: What both resolve to.
         explicit: The fields of ``options`` that are set.  A simulator samples the others.
         choices_index: If its options were chosen: the index of the campaign's ``Choices`` that gave
-            them.
-        explore: The explorer of a simulated run.
+            them.  Each of those lists what may vary in the runs of one system.
+        explore: How a simulated run turns its seed into a plan; see ``--explore``.
         is_extra: True if it only fills the time, so that the campaign is complete without it.
         is_startup_check: True if it only finds out whether the system starts with its values.
-        retries: If it repeats a failure of an earlier campaign: its index among those.
+        earlier_failure: If it repeats a failure of an earlier campaign: its index among those.
     """
 
     number: int
@@ -60,7 +60,7 @@ class Task(Struct, frozen=True, kw_only=True):
     explore: str = RANDOM
     is_extra: bool = False
     is_startup_check: bool = False
-    retries: int | None = None
+    earlier_failure: int | None = None
 
     @classmethod
     def of(cls, seed: int, given: GivenOptions, *, number: int = 0, **fields: Any) -> Task:
@@ -79,6 +79,7 @@ class Task(Struct, frozen=True, kw_only=True):
 
     @property
     def is_random(self) -> bool:
+        """Return whether the campaign has chosen its options, which it does only for live runs."""
         return self.choices_index is not None
 
     @property
@@ -129,15 +130,18 @@ class Task(Struct, frozen=True, kw_only=True):
     def scope(self) -> str:
         """Return the user's other choices, which are the same every night and on every machine.
 
-        For example: "live store.py nodes=3".
+        For example: "live store.py nodes=3".  An earlier failure is tried again only by runs of the
+        same scope.  Paths count by their last part, since a checkout may lie anywhere.
         """
         parts = [self.mode, PurePath(self.options.system).name]
         if self.explore != RANDOM:
             parts.append(f"explore={self.explore}")
         for name, value in sorted(self.fixed.items()):
-            if name in ("option", "machine"):
+            if name in ("option", "machine"):  # These hold NAME=VALUE pairs.
                 parts += sorted(pairs_in(value))
-            elif name not in ("system", "set", *SETTING_SHORTCUTS) and value is not False:
+            elif name in ("system", "set", *SETTING_SHORTCUTS):
+                continue  # These are part of ``configuration``.
+            elif value is not False:
                 parts.append(f"{name}={PurePath(str(value)).name}")
         return " ".join(parts)
 
@@ -176,11 +180,18 @@ def required_tasks(tasks: Sequence[Task]) -> set[int]:
     Other live runs that fill the time count as one such set: quick simulations must not crowd them
     out.
     """
-    ordinary = [task for task in tasks if not task.is_startup_check and task.retries is None]
-    fills_time = any(task.live and task.is_extra and not task.is_random for task in ordinary)
+    ordinary = [
+        task for task in tasks if not task.is_startup_check and task.earlier_failure is None
+    ]
+    ordinary.sort(key=lambda task: not task.faults)  # Those with faults come first.
 
-    first: dict[int | None, int] = {}
-    for task in sorted(ordinary, key=lambda task: not task.faults):
-        if task.is_random or (task.live and fills_time):
-            first.setdefault(task.choices_index, task.number)
-    return set(first.values())
+    first_by_choices: dict[int | None, int] = {}
+    for task in ordinary:
+        if task.is_random:
+            first_by_choices.setdefault(task.choices_index, task.number)
+    required = set(first_by_choices.values())
+
+    other_live = [task for task in ordinary if task.live and not task.is_random]
+    if any(task.is_extra for task in other_live):
+        required.add(other_live[0].number)
+    return required

@@ -35,6 +35,9 @@ FAULT_MARGIN_S: Final = (
 ) / 1e9
 """The seconds that a run usually has before and after its faults."""
 
+_FAULT_MARGIN_MIN_S: Final = 1
+"""A run must be at least this much longer than its longest fault."""
+
 
 def plan_faults(
     options: RunOptions,
@@ -62,7 +65,7 @@ def plan_faults(
     if at_once is None:
         at_once = ALL_FAULTS_CONCURRENCY if ALL in options.faults else 1
     until = Nanos(int(options.time_s * 1e9))
-    fixed = fixed_pace(options)
+    fixed = _fixed_timing(options)
     try:
         return plan(
             derive_rng(options.seed, "nemesis"),
@@ -92,10 +95,15 @@ def _refuse_conflicting_options(options: RunOptions) -> None:
 
 
 def _lasting_ns(options: RunOptions) -> int:
-    """Return how long to hold a fault, so that a stall can begin; 0 if none would count."""
-    if options.overload:
+    """Return the length of a run's occasional long faults; 0 if it is to have none.
+
+    Some systems fail over well, and stall only when the fault has lasted for a while.
+    """
+    if options.overload:  # Such a run may stall in any case, so a long fault would show nothing.
         return 0
-    # A campaign sets --failover-time to seven failovers, so that this is about ten.
+
+    # A campaign sets --failover-time to seven times the failover that it has measured, so a long
+    # fault lasts for about ten of them.  But it must leave most of the run to the other faults.
     wanted_s = 1.5 * options.failover_time_s if options.failover_time_s else math.inf
     return round(1000 * min(wanted_s, options.time_s / 4)) * MS
 
@@ -118,15 +126,18 @@ def fault_kinds(options: RunOptions, catalogue: Catalogue) -> tuple[str, ...]:
     return tuple(chain.from_iterable(expanded))
 
 
-def fixed_pace(options: RunOptions) -> FaultTiming | None:
-    """Return the pace of a run whose faults have fixed lengths; raise ``BadInput`` for wrong ones.
+def _fixed_timing(options: RunOptions) -> FaultTiming | None:
+    """Return the timing that the options fix; ``None`` if the system's progress is to set it.
 
     If the run requires availability, its faults must outlast the time-out: else a node that just
     waits for their end is available.
+
+    Raises:
+        BadInput: ``--fault-time`` is wrong.
     """
     default = FaultTiming()
     if options.fault_time is not None:
-        return _requested_pace(options, options.fault_time)
+        return _requested_timing(options, options.fault_time)
     if AVAILABILITY not in options.workload_options:
         return None
 
@@ -150,7 +161,7 @@ def parse_fault_time(text: str) -> tuple[float, float]:
     return min_s, max_s
 
 
-def _requested_pace(options: RunOptions, fault_time: str) -> FaultTiming:
+def _requested_timing(options: RunOptions, fault_time: str) -> FaultTiming:
     min_s, max_s = parse_fault_time(fault_time)
     if options.at_events:
         reason = (
@@ -158,7 +169,7 @@ def _requested_pace(options: RunOptions, fault_time: str) -> FaultTiming:
             " suit its event"
         )
         raise BadOption("--fault-time", reason)
-    if options.faults and options.time_s < max_s + 1:
+    if options.faults and options.time_s < max_s + _FAULT_MARGIN_MIN_S:
         raise BadOption(
             "--fault-time",
             f"a fault of {max_s:g} s does not fit into a run of {options.time_s:g} s;"
@@ -167,7 +178,8 @@ def _requested_pace(options: RunOptions, fault_time: str) -> FaultTiming:
 
     default = FaultTiming()
     min_ns = round(min_s * 1e9)
-    # In a short run, the fault-free periods around the fault are shortened.
+    # In a short run, the fault-free periods around the fault are shortened.  One millisecond is
+    # left over, so that the fault ends before the run does.
     share = min(1, max(0, options.time_s - min_s - 0.001) / FAULT_MARGIN_S)
     return FaultTiming(
         first_ns=int(default.first_ns * share),
@@ -188,7 +200,9 @@ def describe_omitted_faults(options: RunOptions, catalogue: Catalogue) -> list[s
     for kind in filter(catalogue.kinds.__contains__, options.faults):
         if catalogue.is_noop(kind, nodes):
             lines.append(f"Fault kind {kind!r} does nothing: a single node has no links to others")
-        # A run that is repeated brings its schedule along.
+
+        # A run that is repeated brings its schedule along, so it may have a kind that could not be
+        # planned here.  That is no error, and there is nothing to say about it.
         with suppress(ImpossiblePlan, EnvironmentFailure):
             lines += [
                 f"Fault kind {kind!r} leaves out {missing}"
@@ -216,9 +230,9 @@ def options_for_schedule(options: RunOptions, catalogue: Catalogue) -> RunOption
     """
     if options.schedule is None:
         return options
-    steps = load_schedule(options.schedule, node_names(options), catalogue).steps
-    kinds = dict.fromkeys(kind_of(step.fault) for step in steps[:-1])
-    time_s = max(options.time_s, steps[-1].at_ns / 1e9)
+    *faults, healing = load_schedule(options.schedule, node_names(options), catalogue).steps
+    kinds = dict.fromkeys(kind_of(step.fault) for step in faults)
+    time_s = max(options.time_s, healing.at_ns / 1e9)
     return replace(options, faults=tuple(kinds), time_s=time_s)
 
 

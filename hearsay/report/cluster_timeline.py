@@ -1,5 +1,9 @@
 """Piece together the timeline of each node of any system, from the best record of each fact.
 
+There are up to four records.  The *observations* are what the harness has seen of the processes.  A
+*trace* is what a node has recorded of itself, and *polls* are its answers to ``status()``.  The
+journal has the faults, each from just before it was injected until its node was back.
+
 Starts and ends come from the harness's observations, else from the node's trace, else from the
 journal.  Roles come from the trace, else from polls, else from ``leader()``.  Terms and commit
 indexes come from the trace or from polls, whichever tells more.
@@ -9,7 +13,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import replace
-from itertools import pairwise
+from itertools import pairwise, zip_longest
 from operator import attrgetter, itemgetter
 from typing import Final, NamedTuple, TypeVar
 
@@ -126,7 +130,8 @@ def _incarnations(
 def _kills(fault: FaultWindow, node: str) -> bool:
     """Return whether ``fault`` has ended the process of ``node``."""
     effects = effects_of(fault.kind)
-    has_crashed = effects & Effect.MAY_END_PROCESS and fault.effect
+    took_effect = fault.effect  # A crash point ends the process only if the node has reached it.
+    has_crashed = effects & Effect.MAY_END_PROCESS and took_effect
     return node in fault.nodes and bool(effects & Effect.ENDS_PROCESS or has_crashed)
 
 
@@ -142,14 +147,14 @@ def _observed_incarnations(
         for change in observations
         if isinstance(change, Up | Down) and change.node == node
     ]
-    # Starts and ends alternate, so ``times`` is [start, end, restart, end, ...].
-    for index in range(0, len(times), 2):
-        start, end, restart, *_ = (*times[index : index + 3], FOREVER, FOREVER)
+    starts, ends = times[::2], times[1::2]  # They alternate.
+    for start, end, restart in zip_longest(starts, ends, starts[1:], fillvalue=FOREVER):
         if end == FOREVER:
             yield _Incarnation(start, None)
             continue
 
         reasons = [death.reason for death in died if death.reason and start <= death.at < restart]
+        # A kill that was in force at some moment between this end and the restart explains it too.
         reasons += [fault.kind for fault in kills if end <= fault.ended and fault.began < restart]
         reason = reasons[0] if reasons else "its process ended"
         yield _Incarnation(start, ProcessExit(node=node, at=end, reason=reason))

@@ -6,6 +6,10 @@ would end at once. A supervisor cannot change a call's arguments, and the deadli
 the program's own variable. So the supervisor does the waiting: it holds the call until the node's
 clock reaches the deadline, a signal arrives, or the futex word changes.
 
+Holding a call is slow, so it is left to the kernel whenever that gives the same result. A fault
+changes a clock only at the end of its current *lease* (see ``leased_time.py``), so each reading
+says for how long, ``steady_ns``, the clock is certain to keep its offset and rate.
+
 A held call misses ``FUTEX_WAKE``, but so does a thread that is preempted just before it waits.
 That is why every waker first changes the word.
 """
@@ -51,7 +55,8 @@ class DeadlineHandler:
     """The supervisor's handler for the calls that wait until a clock shows a certain time."""
 
     traps: Final = (
-        # Of futex, only the commands from 8 on, and only if they have a time-out.
+        # A call is trapped only if it has a deadline: the argument that points to one is not NULL,
+        # or its flags say that the time is absolute.  Of futex, only commands from 8 on have one.
         Trap("futex").if_argument_has(1, bits=8).if_argument_has(3),
         Trap("clock_nanosleep"),
         *(
@@ -79,23 +84,23 @@ class DeadlineHandler:
             return None
 
     def _decide(self, call: SystemCall) -> Decision:
-        # futex(address, command, value, deadline); clock_nanosleep(clock, flags, time)
-        first, second, third, fourth, *_ = call.arguments
-        match call.name:
-            case "futex" if second & _FUTEX_CMD_MASK == _FUTEX_WAIT_BITSET:
-                [clock] = _clocks_of_deadline(call)
-                return self._wait(call, clock, _read_timespec_ns(call, fourth))
-            case "futex" if second & _FUTEX_CMD_MASK not in _FUTEX_PI_WAITS:
-                return None
-            case "clock_nanosleep" if second & _TIMER_ABSTIME:
-                return self._wait(call, first, _read_timespec_ns(call, third))
-            case "clock_nanosleep":
-                return self._sleep(call, first, _read_timespec_ns(call, third))
-            case "timerfd_settime":
+        match call.name, call.arguments:
+            case "futex", (_, command, _, deadline, *_):
+                if command & _FUTEX_CMD_MASK == _FUTEX_WAIT_BITSET:
+                    [clock] = _clocks_of_deadline(call)
+                    return self._wait(call, clock, _read_timespec_ns(call, deadline))
+                if command & _FUTEX_CMD_MASK not in _FUTEX_PI_WAITS:
+                    return None
+            case "clock_nanosleep", (clock, flags, request, *_):
+                if flags & _TIMER_ABSTIME:
+                    return self._wait(call, clock, _read_timespec_ns(call, request))
+                return self._sleep(call, clock, _read_timespec_ns(call, request))
+            case "timerfd_settime", _:
                 return self._set_timer(call)
             case _:
                 pass
 
+        # The other calls cannot be held, since the kernel does more in them than waiting.
         if not all(map(self._is_accurate, _clocks_of_deadline(call))):
             call.side_effect = SideEffect(
                 f"it gave {call.name} a deadline while its clock was wrong, and Hearsay cannot"
@@ -153,6 +158,8 @@ class DeadlineHandler:
         descriptor, flags, new, old, *_ = call.arguments
         timer = call.read_proc(f"fdinfo/{descriptor & 0xFFFF_FFFF}").partition("clockid:")[2]
         clock = int(timer.partition("\n")[0])
+
+        # ``new`` points to two timespecs: the timer's interval, and then its deadline.
         deadline_ns = _read_timespec_ns(call, new + TIMESPEC.size)
         if not deadline_ns or self._is_accurate(clock) or (now := self._clocks.read(clock)) is None:
             return None
@@ -205,8 +212,9 @@ class _TimedWait:
 
         if is_held and _has_pending_signal(call):
             # An interrupted relative sleep reports the time that is left, if the caller wants it.
-            if not word and not call.arguments[1] & _TIMER_ABSTIME and call.arguments[3]:
-                call.write(call.arguments[3], TIMESPEC.pack(*divmod(left_ns, SECOND)))
+            _, flags, _, remaining, *_ = call.arguments
+            if not word and not flags & _TIMER_ABSTIME and remaining:
+                call.write(remaining, TIMESPEC.pack(*divmod(left_ns, SECOND)))
             return SyscallResult(errno.EINTR)
         hold_s = min(left_ns * PPM // (PPM + now.drift_ppm), CHECK_INTERVAL_NS) / 1e9
         return Hold(hold_s, self.poll, word)
@@ -220,21 +228,20 @@ class _TimedWait:
 
 def _clocks_of_deadline(call: SystemCall) -> Sequence[int]:
     """Return the clocks that the deadline of ``call`` may refer to; none if it disarms a timer."""
-    # futex(address, command); futex_waitv(_, _, _, deadline, clock); *_settime(timer, flags, new)
-    first, second, third, _, fifth, _ = call.arguments
-    match call.name:
-        case "futex":
-            return [time.CLOCK_REALTIME if second & _FUTEX_CLOCK_REALTIME else time.CLOCK_MONOTONIC]
-        case "futex_waitv":
-            return [fifth]
-        case "mq_timedsend" | "mq_timedreceive":
+    match call.name, call.arguments:
+        case "futex", (_, command, *_):
+            is_realtime = command & _FUTEX_CLOCK_REALTIME
+            return [time.CLOCK_REALTIME if is_realtime else time.CLOCK_MONOTONIC]
+        case "futex_waitv", (_, _, _, _, clock, _):
+            return [clock]
+        case "mq_timedsend" | "mq_timedreceive", _:
             return [time.CLOCK_REALTIME]
-        case _ if not _read_timespec_ns(call, third + TIMESPEC.size):
-            return []
-        case "timer_settime":
+        case _, (_, _, new, *_) if not _read_timespec_ns(call, new + TIMESPEC.size):
+            return []  # It sets a timer, and a deadline of 0 disarms that.
+        case "timer_settime", (timer_id, *_):
             with suppress(FileNotFoundError):  # Not every kernel lists the timers.
-                timer = rf"(?ms)^ID: {first}$.*?^ClockID: (\S+)"
-                return [int(clock) for clock in re.findall(timer, call.read_proc("timers"))]
+                timer = rf"(?ms)^ID: {timer_id}$.*?^ClockID: (\S+)"
+                return [int(found) for found in re.findall(timer, call.read_proc("timers"))]
         case _:
             pass
     return [time.CLOCK_REALTIME, time.CLOCK_MONOTONIC]

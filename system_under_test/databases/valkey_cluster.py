@@ -1,4 +1,4 @@
-"""Valkey Cluster: three shards, each a primary with its replicas; the driver routes each key.
+"""Valkey Cluster: three shards, each a primary with its replicas; the library routes each key.
 
     hearsay run --system valkey_cluster --faults migrate-slot,fail-over,kill
 
@@ -52,6 +52,8 @@ return held
 
 
 class Client:
+    """A client of the whole cluster; it reuses a library object from ``idle``, if there is one."""
+
     def __init__(self, node: Node, idle: list[Any]) -> None:
         self.names = {node.address_of(name): name for name in node.members}
         self.idle = idle
@@ -66,7 +68,7 @@ class Client:
                 socket_connect_timeout=0.5,
                 socket_timeout=2,
             )
-        else:  # The driver forgets each node that fails, so it may know none by now.
+        else:  # The library forgets each node that fails, so it may know none by now.
             self.cluster.nodes_manager.populate_startup_nodes(seeds)
             self.cluster.nodes_manager.initialize()
 
@@ -75,10 +77,11 @@ class Client:
             raise NotImplementedError(call)
         self.record_primary(call.key)
         outcome = self.execute(call)
-        self.record_primary(call.key)  # The driver may have followed a redirection.
+        self.record_primary(call.key)  # The library may have followed a redirection.
         return outcome
 
     def record_primary(self, key: str) -> None:
+        """Set ``asked``, which Hearsay reads after each call to learn which node has got it."""
         self.asked = self.names[self.cluster.get_node_from_key(key).name]
 
     def execute(self, call: Read | Write | Append | Add | CompareAndSet) -> Outcome:
@@ -95,7 +98,7 @@ class Client:
         return Ok()
 
     def close(self) -> None:
-        # A new driver first reads the table of all commands, which is too slow for each time-out.
+        # A new object first reads the table of all commands, which is too slow for each time-out.
         self.idle.append(self.cluster)
 
 
@@ -123,7 +126,7 @@ class Cluster(Replicated):
     rewrite_bytes: int = 67_108_864  # From this size on, the append-only file is rewritten.
 
     def __init__(self) -> None:
-        self._idle_drivers: list[Any] = []
+        self._idle_clusters: list[Any] = []
 
     @property
     def automatic_failover(self) -> bool:
@@ -152,7 +155,7 @@ class Cluster(Replicated):
         ]
 
     def connect(self, node: Node) -> Client:
-        return Client(node, self._idle_drivers)
+        return Client(node, self._idle_clusters)
 
     def ready(self, node: Node) -> None:
         with connect_direct(node.host) as server:
@@ -201,19 +204,15 @@ class Cluster(Replicated):
 
     @fault
     def migrate_slot(self, node: Node, nodes: Sequence[Node]) -> str:
-        """The slot with the busiest key of the node's shard moves to the next shard."""
+        """The slot with the busiest key of the node's shard moves to another shard."""
         hosts, source_host = sorted(set(map(primary_of, nodes))), primary_of(node)
         with ExitStack() as stack:
             primaries = {host: stack.enter_context(connect_direct(host)) for host in hosts}
-            # After a migration that broke off, two shards hold keys of a slot; that goes first.
+            # If a migration has broken off, two shards hold keys of its slot.  Finish it instead.
             for host, server in primaries.items():
-                lines = server.execute_command("CLUSTER NODES")
-                for migration in lines[f"{host}:{PORT}"]["migrations"]:
-                    if migration["state"] == "migrating":
-                        (target,) = (
-                            at for at in lines if lines[at]["node_id"] == migration["node_id"]
-                        )
-                        return migrate(int(migration["slot"]), host, target.partition(":")[0])
+                if unfinished := unfinished_migration(host, server):
+                    slot, target_host = unfinished
+                    return migrate(slot, host, target_host)
 
             source = primaries[source_host]
             if not (keys := source.keys()):
@@ -232,6 +231,16 @@ def primary_of(node: Node) -> str:
     """Return the host of the primary in the shard of ``node``."""
     with connect_direct(node.host) as server:
         return str(server.info("replication").get("master_host", node.host))
+
+
+def unfinished_migration(host: str, server: Any) -> tuple[int, str] | None:
+    """Return the slot that this primary is handing over, and the host that is to get it."""
+    table = server.execute_command("CLUSTER NODES")
+    for migration in table[f"{host}:{PORT}"]["migrations"]:
+        if migration["state"] == "migrating":
+            (target,) = (at for at in table if table[at]["node_id"] == migration["node_id"])
+            return int(migration["slot"]), target.partition(":")[0]
+    return None
 
 
 def migrate(slot: int, source_host: str, target_host: str) -> str:

@@ -68,7 +68,7 @@ class Programs(Workload):
     """
 
     name = "programs"
-    checker_state = ()
+    checker_state = ()  # Its checker reads none of its attributes, so a run need not record them.
     has_final_check = True
 
     def __init__(
@@ -140,8 +140,12 @@ class _Rounds:
     def next(self, context: Context) -> tuple[Decision, Generator]:
         if not context.free:
             return PENDING, self
-        # Find the number of the node that the first free process calls.
-        node = context.free[0] % context.concurrency % context.nodes
+
+        # Process p + concurrency replaces process p in its worker, and workers take turns at nodes.
+        worker = context.free[0] % context.concurrency
+        node = worker % context.nodes
+
+        # The low bits of one random number seed the program, and the high bits choose it.
         number, rng_state = next_random(self.rng_state)
         choice, seed = divmod(number, 2**_SEED_BITS)
         names = list(self.left.get(node) or self.names)
@@ -171,7 +175,8 @@ class ProgramRunner:
         """
         assert isinstance(call, RunProgram | RunFinalProgram), call
         node = self._node
-        assertions = node.assertions.add(node.directory, "test", None)
+        # The harness watches this file for violations, until ``_finish`` releases it.
+        assertions = node.assertions.add(node.directory, program="test", user=None)
         log = assertions.with_suffix(".log")
         try:
             command = self._command_for(call)
@@ -193,7 +198,7 @@ class ProgramRunner:
     def _command_for(self, call: RunProgram | RunFinalProgram) -> Command:
         node, programs = self._node, self._programs
         given: object = programs.final
-        if isinstance(call, RunProgram):
+        if isinstance(call, RunProgram):  # The harness may have put a prefix before each key.
             given = programs.repeated[call.key.removeprefix(node.prefix)]
         if callable(given):
             function = given
@@ -203,7 +208,7 @@ class ProgramRunner:
         variables = {
             "HEARSAY_SEED": call.seed,
             "HEARSAY_ADDRESS": f"{node.host}:{node.port()}",
-            "HEARSAY_ADDRESSES": ",".join(f"{each.host}:{each.port()}" for each in self._nodes),
+            "HEARSAY_ADDRESSES": ",".join(f"{peer.host}:{peer.port()}" for peer in self._nodes),
             "HEARSAY_DIRECTORY": clients_directory(node),
         }
         return replace(command, env={**variables, **command.env})
@@ -261,7 +266,7 @@ def _start(node: Node, command: Command, assertions: Path, log: Path) -> Guarded
     if command.image is None and len(command.argv) > 1:
         script = str(command.argv[1])
         if script.endswith(_SCRIPT_SUFFIXES) and not script.startswith("-"):
-            (cwd / script).stat()
+            (cwd / script).stat()  # This raises an error if it is missing.
 
     clients_directory(node).mkdir(exist_ok=True)
     command = prepare_command(node, command, assertions)

@@ -39,12 +39,13 @@ class NumberedOps:
         kinds: dict[Hashable, int] = {}
         self._kind = [kinds.setdefault(kind_of(op, model), len(kinds)) for op in self.ops]
 
-        # An op that is tied to another has a group of its own, with a negative number.
+        # An op that must follow another (see ``tied_predecessors``) cannot stand in for an equal
+        # one, nor can that other.  So each gets a group of its own, with a negative number.
         position = {op.index: at for at, op in enumerate(self.ops)}
         ties = tied_predecessors(relevant).items()
         self._predecessor = {position[later]: position[earlier] for later, earlier in ties}
         tied = {*self._predecessor, *self._predecessor.values()}
-        self.group = [~at if at in tied else kind for at, kind in enumerate(self._kind)]
+        self.group = [-1 - at if at in tied else kind for at, kind in enumerate(self._kind)]
 
         masks: dict[int, int] = {}
         for bit, group in enumerate(self.group[self.answered :]):
@@ -54,7 +55,11 @@ class NumberedOps:
         self._steps: dict[tuple[Hashable, int], Hashable] = {}
 
     def step(self, state: Hashable, at: int, waiting: Sequence[int]) -> Hashable:
-        """Return the state after an op; ``REFUSED`` if it does not fit, or must follow another."""
+        """Return the state after ``ops[at]``; ``REFUSED`` if it cannot come next.
+
+        That is so if the model refuses it, or if it is tied to an op among ``waiting``, which has
+        the positions of the ops that have begun and are not linearized yet.
+        """
         if self._predecessor and self._predecessor.get(at) in waiting:
             return REFUSED
         key = state, self._kind[at]
@@ -104,11 +109,18 @@ def relevant_ops(ops: Sequence[Op], model: Model[State]) -> list[Op]:
 def _observed_indeterminate_ops(
     answered: Sequence[Op], indeterminate: Sequence[Op], model: ValueModel
 ) -> list[Op]:
-    """Return the indeterminate ops whose value an answered op saw, directly or via a cas chain."""
+    """Return the indeterminate ops whose value an answered op saw, directly or via a cas chain.
+
+    Each op *needs* a value in the register, *installs* one, or both.  Suppose that write(1),
+    cas(1, 2) and write(3) have timed out, and that a read returns 2.  The read needs the cas, which
+    needs write(1).  Nobody needs write(3).  An order that has it stays correct without it, because
+    another write must replace its value before anybody looks; and it may never have happened.
+    """
     seen = {model.needs(op.call, op.outcome) for op in answered if isinstance(op.outcome, Ok)}
     writers: dict[Hashable, list[Op]] = {}
     for op in indeterminate:
         writers.setdefault(model.installs(op.call, None), []).append(op)
+
     observed: list[Op] = []
     work = [value for value in writers if value in seen]
     while work:

@@ -129,7 +129,7 @@ def with_retries(
             continue
         # If the campaign plans this very run anyway, the repetition takes its place.
         others = [task for task in tasks if not _is_same_run(task, retry)]
-        retries.append(replace(retry, retries=index, is_extra=len(others) == len(tasks)))
+        retries.append(replace(retry, earlier_failure=index, is_extra=len(others) == len(tasks)))
         tasks = others
 
     by_chance = [retry for retry in retries if retry.is_extra and not retry.is_exact]

@@ -34,12 +34,14 @@ class TimeShares:
                 del queues[number]
 
     def on_start(self, task: Task) -> None:
-        if task.retries is None:  # Else the matrix would make its required run last, and too late.
+        # The retries of earlier failures run first.  If their time counted, their matrix would then
+        # rank last, and the budget might end before its required run.
+        if task.earlier_failure is None:
             self._running[task.number] = task
 
     def on_end(self, task: Task, seconds: float) -> None:
         self._running.pop(task.number, None)
-        if task.retries is None:
+        if task.earlier_failure is None:
             self._measured_s[task.matrix] += seconds
             self._measured_count[task.matrix] += 1
 

@@ -358,7 +358,7 @@ def _retried_failures(
     record: CampaignRecord, tasks: Sequence[Task], results: CampaignResults
 ) -> Iterator[RetriedFailure]:
     for index, failure in enumerate(record.earlier):
-        retries = [task for task in tasks if task.retries == index]
+        retries = [task for task in tasks if task.earlier_failure == index]
         made = filter(None, (results.by_task.get(task.number) for task in retries))
         if not retries:
             yield RetriedFailure(failure, Recurrence.OUT_OF_SCOPE)

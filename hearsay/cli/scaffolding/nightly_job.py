@@ -45,11 +45,12 @@ def write_nightly(
         raise BadOption("--starter", f"the system {target.system} exists already; leave it out")
 
     steps = []
-    if file is None:
+    if file is None:  # The system comes with Hearsay, but its server does not.
         steps.append(f"Install {given}, here and at the workflow's TODO.")
     elif not file.exists():
         steps += _write_starter(starter or DEFAULT_STARTER, file)
 
+    # If the usual names of the files are taken by another system's job, they get this label.
     label = re.sub(r"[^A-Za-z0-9]+", "_", f"{subdir}/{target.system.replace('.py', '')}").strip("_")
     system = json.dumps(target.system, ensure_ascii=False)
     campaign = _choose_path(folder / "nightly.toml", f"nightly-{label}.toml", marker=system)
@@ -98,8 +99,9 @@ def _write_workflow(
     subdir = target.folder.relative_to(root)
     url = install_url(installed)
     wheel = f".github/{wheel_name(installed)}"
-    driver = "" if target.file else target.system.partition("_")[0]
-    extra = f"[{driver}]" if driver in installed.metadata.get_all("Provides-Extra", ()) else ""
+    # A bundled system may need a client library: "valkey_cluster" needs the extra "valkey".
+    database = "" if target.file else target.system.partition("_")[0]
+    extra = f"[{database}]" if database in installed.metadata.get_all("Provides-Extra", ()) else ""
 
     nox = _nox_command(noxfile, root)
     workflow = _choose_path(

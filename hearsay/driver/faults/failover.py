@@ -30,7 +30,13 @@ class FailoverTracker:
         self._automatic_failover = automatic_failover
 
     @property
+    def is_leaderless(self) -> bool:
+        """Return whether the system can name its leader, and names none."""
+        return self.leader == ""
+
+    @property
     def has_majority(self) -> bool:
+        """Return whether the active faults leave a majority of the nodes up and connected."""
         return bool(quorum_nodes(self.active.values(), self._roles.nodes, self._roles))
 
     @property

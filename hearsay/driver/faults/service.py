@@ -110,14 +110,14 @@ class ProgressTracker:
 
     Attributes:
         since_ns: The time of that step, or of the first success after it.
-        stale_answer_ns: When a deposed node last answered.  It is 0 if none has, or if they have
-            given enough answers since the others moved on.
+        stale_answer_ns: When a deposed node last answered.  It is ``None`` if none has, or if they
+            have given enough answers since the others moved on.
         acknowledged: The number of calls that have succeeded in the whole run.
     """
 
     def __init__(self) -> None:
         self.since_ns = 0
-        self.stale_answer_ns = 0
+        self.stale_answer_ns: int | None = None
         self.acknowledged = 0
         self._first_op = 0
         self._successes = 0
@@ -145,7 +145,7 @@ class ProgressTracker:
     def record_step(self, next_op: int, now_ns: int) -> None:
         """Record that a fault has begun or ended."""
         self.count_from(next_op, now_ns)
-        self.stale_answer_ns = 0
+        self.stale_answer_ns = None
         self._stale_answers = 0
 
     def count_from(self, next_op: int, now_ns: int) -> None:
@@ -192,4 +192,4 @@ class ProgressTracker:
         # serve, so the fault is held until it has given enough answers from then on.
         if self.has_enough_successes:
             self._stale_answers += 1
-        self.stale_answer_ns = 0 if self._stale_answers >= SUCCESSES_MIN else now_ns
+        self.stale_answer_ns = None if self._stale_answers >= SUCCESSES_MIN else now_ns

@@ -41,6 +41,11 @@ class KafkaCodec:
     assigned, and in all logs if it has the mark ``:seek-to-beginning?``. After a ``:subscribe``,
     its positions may change at any time.
 
+    Both lines together become one operation.  Its answer has an offset for each send, and then a
+    flat tuple of offsets and messages for each log that was polled::
+
+        Txn((Send("k", 7), Poll("k", start=3)))  ->  Ok(4, (3, 6, 4, 7))
+
     Hearsay's own histories also have transactions of the steps ``[:commit k 4]`` and
     ``[:list-committed k 4]``, which Maelstrom's clients make without recording them.
 
@@ -121,6 +126,7 @@ class KafkaCodec:
                 polls = [Poll(log, start) for log, start in starts.items()]
                 seen = [()] * len(polls)
             yield DecodedOp(Txn(DEFAULT_STORE, (*steps, *polls)), Ok(*offsets, *seen))
+            # In a file that has only completions, each one is its own invocation.
             if invocation.value is not None and invocation is not completion:
                 yield from _missing_from_completion(invocation, entry, steps)
             return
@@ -135,8 +141,9 @@ class KafkaCodec:
 class LogCodec(KafkaCodec):
     """The codec for histories of Hearsay's ``log`` workload.
 
-    The base class parses sends and polls, which refer to offsets in a log. This class adds
-    ``read``, which returns the whole log, and a ``txn`` of appends, which adds several entries.
+    That workload reads the whole log and appends batches of entries.  Jepsen has no form for these
+    calls, so an export keeps them in the field ``:hearsay``, which is read without any codec.  This
+    class only adds their names to the vocabulary; like its base, it decodes sends and polls.
     """
 
     vocabulary: ClassVar = Vocabulary(
@@ -204,7 +211,10 @@ def _missing_from_completion(
     for step in _steps(invocation):
         if step[0] == "send" and _decode_send(step, is_completion=False)[0] not in sent:
             yield LeftOut("sends that their :ok does not repeat")
-        elif step[0] == "poll" and any(step[1:]) and step not in _steps(completion):
+
+        # A poll takes no argument.  Some tools copy its answer into the invocation, which is fine.
+        has_argument = step[0] == "poll" and any(step[1:])
+        if has_argument and step not in _steps(completion):
             yield from unused_argument(step[1:], invocation)
 
 

@@ -6,8 +6,12 @@
 2. A file is watched from the moment before the node first opens it for writing. Comparing it with
    a copy finds all changes, also those through ``mmap``, so that most writes need no attention.
 3. The cache outlives the node's processes. What others change while the node is down is durable.
-4. A loss has taken effect only if it reached the node's *data*, and all of them: the files that the
-   node has written while it served. A lock file proves nothing about a log that lies elsewhere.
+4. The node's *data* are the files that it has written while it served, among those that the system
+   declares as possible data. A loss has taken effect only if it could roll back every one of them,
+   and there is at least one: a lock file proves nothing about a log that lies elsewhere.
+
+A node's life calls ``on_start`` and ``on_serving``; then ``open``, ``sync`` and the like for its
+system calls; and ``on_stop``. A power loss follows with ``discard_unsynced``.
 """
 
 from __future__ import annotations
@@ -33,7 +37,7 @@ from hearsay.system_under_test.interface.node_handle import LOG_FILE, SHARED_DIR
 
 _STALE: Final = "synced too often to be followed"
 _UNSEEN: Final = "not seen being opened"
-_SHARED: Final = "has a name outside the node's directory"
+_LINKED_OUTSIDE: Final = "has a name outside the node's directory"
 _NOT_NAMED: Final = "not named by Files(durable=...)"
 _OUTSIDE: Final = "outside the node's directory, or mounted there"
 OUTSIDE_ADVICE: Final = (
@@ -74,9 +78,11 @@ class PageCache:
         self._outside: set[Path] = set()
         """The files out of reach that the node has opened for writing."""
         self._data_files: set[Path] = set()
+        """The data (rule 4) of all incarnations since the last power loss."""
         self._serving_since_s = 0.0
-        self._stamps_at_stop: Mapping[Inode, object] | None = {}
-        """While the node is down: the marks by which to see whether a file is changed."""
+        self._is_running = False
+        self._stamps_at_stop: Mapping[Inode, object] = {}
+        """While the node is down: the size and time of each file, to see if it is changed."""
 
     @property
     def watched(self) -> Collection[Inode]:
@@ -84,11 +90,12 @@ class PageCache:
 
     def on_start(self, now: datetime) -> None:
         """Call this just before the node starts."""
-        self.on_stop()
-        for inode, stamp in (self._stamps_at_stop or {}).items():
-            if stamp != self._stamp(inode):
+        self.on_stop()  # Perhaps nobody has reported the end of its last process.
+        for inode, stamp in self._stamps_at_stop.items():
+            if stamp != self._stamp(inode):  # Somebody else has changed it (rule 3).
                 self._copies.pop(inode).close()
-        self._stamps_at_stop = None
+
+        self._is_running = True
         self._copy_errors = {}
         self.on_serving(now)
         if self._entries is not None:
@@ -100,16 +107,20 @@ class PageCache:
 
     def on_stop(self) -> None:
         """Call this when the node is dead, before anybody else touches its files."""
-        if self._stamps_at_stop is None:
-            self.find_created()
-            self._creating.clear()
-            self._copy_completed_writes()
-            self._stamps_at_stop = {inode: self._stamp(inode) for inode in self._copies}
-            self._data_files.update(
-                filter(self._holds_data, (*walk(self._directory), *self._outside))
-            )
-            if self._entries is not None:
-                self._entries.on_stop()
+        if not self._is_running:
+            return
+
+        self.find_created()
+        self._creating.clear()
+        self._copy_completed_writes()
+        self._stamps_at_stop = {inode: self._stamp(inode) for inode in self._copies}
+        self._is_running = False
+
+        for path in (*walk(self._directory), *self._outside):
+            if self._is_written(path) and self._is_data_file(path):
+                self._data_files.add(path)
+        if self._entries is not None:
+            self._entries.on_stop()
 
     def open(self, path: Path, *, creates: bool) -> None:
         """Note that the node is about to open ``path`` for writing."""
@@ -137,7 +148,11 @@ class PageCache:
             self._entries.move(old, new)
 
     def hand_over(self, path: Path, heir: PageCache) -> None:
-        """Leave the unsynced state of a file, or of those in a folder, to the cache ``heir``."""
+        """Leave the unsynced state of a file, or of those in a folder, to the cache ``heir``.
+
+        A node writes a file in its own directory, and then moves it into the one that all nodes
+        share.  The move does not sync it.
+        """
         for status in filter(None, (try_lstat(path), *walk(path).values())):
             if (inode := inode_of(status)) in self._copies and inode not in heir._copies:
                 heir._copies[inode] = self._copies.pop(inode)
@@ -152,7 +167,7 @@ class PageCache:
         """Count the files as synced.  A copy that is too costly now is left for ``catch_up``."""
         for inode in files:
             if (copy := self._copies.get(inode)) is not None:
-                copy.is_stale = True
+                copy.is_stale = True  # The file is now more durable than its copy shows.
                 if force or copy.is_within_budget(self._clock()):
                     with self._drop_copy_on_error(inode):
                         copy.update(self._clock())
@@ -172,14 +187,15 @@ class PageCache:
     def catch_up(self, *, force: bool = False) -> None:
         """Make the copies that were put off, and drop those of deleted files; call this often."""
         self.sync(filter(self.is_stale, self.watched), force=force)
-        if self._stamps_at_stop is not None:
+        if not self._is_running:
             return
+
         self._copy_completed_writes()
         if self._entries is not None:
             self._entries.forget_deleted()
         for inode in self.watched:
             may_return = self._entries is not None and inode in self._entries
-            if not may_return and not os.fstat(self._copies[inode].pin_fd).st_nlink:
+            if not may_return and self._status(inode).st_nlink == 0:  # It has no name any more.
                 self._copies.pop(inode).close()
 
     def discard_unsynced(
@@ -203,7 +219,7 @@ class PageCache:
                 if path in self._data_files:
                     skipped[self._copy_errors.get(inode, _UNSEEN)].append(path)
             elif has_name_outside:
-                skipped[_SHARED].append(path)
+                skipped[_LINKED_OUTSIDE].append(path)
             elif self.is_stale(inode):
                 skipped[_STALE].append(path)
             else:
@@ -233,6 +249,7 @@ class PageCache:
         """Count everything as durable, and free the copies.  The node must be dead."""
         while self._copies:
             self._copies.popitem()[1].close()
+        self._is_running = False
         self._stamps_at_stop, self._data_files, self._outside = {}, set(), set()
         if self._entries is not None:
             self._entries.close()
@@ -241,9 +258,6 @@ class PageCache:
         if not path.is_relative_to(self._directory):
             return False
         return not any(map(path.is_relative_to, mount_points_under(self._directory)))
-
-    def _holds_data(self, path: Path) -> bool:
-        return self._is_written(path) and self._is_data_file(path)
 
     def _is_written(self, path: Path) -> bool:
         if (status := try_lstat(path)) is None or not stat.S_ISREG(status.st_mode):
@@ -279,8 +293,12 @@ class PageCache:
                 self._copies.pop(inode).close()
 
     def _stamp(self, inode: Inode) -> object:
-        status = os.fstat(self._copies[inode].pin_fd)
+        status = self._status(inode)
         return status.st_size, status.st_mtime_ns
+
+    def _status(self, inode: Inode) -> os.stat_result:
+        """Return the status of a watched file, even if it has been renamed or deleted."""
+        return os.fstat(self._copies[inode].pin_fd)
 
     def _files(self) -> Iterator[tuple[Path, Inode, bool]]:
         """Yield each data file once, with its inode, and whether it has a name elsewhere, too."""

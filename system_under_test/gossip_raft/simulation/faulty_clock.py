@@ -44,6 +44,7 @@ class FaultyClock:
 
     def read(self, true_ns: int) -> Nanos:
         """Return what the clock shows at the true time ``true_ns``."""
+        # This is a hot path, and ``Any`` saves the call that would make the sum a ``Nanos``.
         elapsed_ns: Any = true_ns - self._since_ns
         if self._rate_ppm != PPM:
             elapsed_ns = elapsed_ns * self._rate_ppm // PPM
@@ -62,7 +63,7 @@ class FaultyClock:
             return true_ns
         elapsed_ns = local_ns - self._offset_ns
         if self._rate_ppm != PPM:
-            elapsed_ns = -(-elapsed_ns * PPM // self._rate_ppm)
+            elapsed_ns = -(-elapsed_ns * PPM // self._rate_ppm)  # Round up, or it is early.
         return max(self._since_ns + elapsed_ns, true_ns)
 
     def impose(self, condition: ClockCondition, true_ns: int) -> None:
@@ -80,7 +81,11 @@ class FaultyClock:
                 assert_never(condition)
 
     def lift(self, condition: ClockCondition, true_ns: int) -> None:
-        """Undo one ``impose`` with the same condition. Do nothing if it is not active."""
+        """End a condition that was imposed. Do nothing if it is not active.
+
+        After a skew, the clock jumps back by its offset.  After a bump, it goes on from the time
+        that it shows, even if it was standing still.
+        """
         if condition not in self._conditions:
             return
         self._rebase(true_ns)
@@ -128,7 +133,7 @@ class FaultyClock:
         return True
 
     def _set_rate(self) -> None:
-        extra_ppm = sum(c.ppm for c in self._conditions if isinstance(c, Drifting))
+        extra_ppm = sum(drift.ppm for drift in self._conditions if isinstance(drift, Drifting))
         # Keep at least a tenth of the speed, however many drifts add up: the clock must not stop.
         self._rate_ppm = max(PPM // 10, PPM + self._drift_ppm + extra_ppm)
 

@@ -1,7 +1,11 @@
-"""Wake the threads of plain clients at little cost, although each call needs another thread.
+"""Start a batch of calls at little cost, if each client is synchronous and has its own thread.
 
-Python runs one thread at a time. Threads that are woken together only queue up for that turn, and
-must each be woken a second time.
+Threads that are woken together only queue up for the GIL, and must each be woken a second time.  So
+the event loop wakes only the first, A.  A wakes B and makes its call; B wakes C and makes its call.
+
+While threads are still waiting to be woken, A and B leave their answers in a queue and do not wake
+the event loop, which then collects the whole batch at once.  A timer steps in if the chain stops,
+or if the last call blocks and so holds up the others' answers.
 """
 
 from __future__ import annotations

@@ -42,6 +42,14 @@ STATE_INTERVAL: Final = 16
 
 
 class ReplicationAudit(NodeAudit):
+    """Checks each step of one node against what has really happened in the cluster.
+
+    ``view.body`` is the message that the node has just handled, and ``gossip.records`` has the
+    latest that it has heard of each peer.  ``auditor`` knows more than any node: ``logs`` has every
+    log that a leader has had, by its last position; ``ancestor(last, index)`` is the position at
+    ``index`` in such a log; and ``committed`` is the one committed log.
+    """
+
     def __init__(self, view: NodeView, gossip: GossipAudit) -> None:
         super().__init__(view)
         self._gossip = gossip
@@ -191,9 +199,12 @@ class ReplicationAudit(NodeAudit):
             raise Broken(Audit.COMMIT_POINT, f"moved its commit index back to {after.commit_index}")
         position = self.state.log.position_at(after.commit_index)
         is_committed = self.auditor.is_committed(position)
-        # The message that elects a node may also tell it of a commit.
-        if after.role is Role.LEADER and (before.role is Role.LEADER or not is_committed):
-            self._check_count(position)
+        # A leader decides a commit itself.  But the vote that has just elected a node may also have
+        # told it of an earlier leader's commit, which it took as a follower would.
+        has_learned = before.role is not Role.LEADER and is_committed
+        if after.role is Role.LEADER and not has_learned:
+            self._check_majority(position)
+            self._extend_committed_log(position)
         elif not is_committed:
             raise Broken(
                 Audit.COMMIT_POINT, f"took {entry_at(position)} for committed, which it is not"
@@ -218,8 +229,9 @@ class ReplicationAudit(NodeAudit):
             commits.append(message.body.commit)
         return max((commit.index for commit in commits), default=0)
 
-    def _check_count(self, position: Position) -> None:
-        state, auditor, durable = self.state, self.auditor, self.view.durable
+    def _check_majority(self, position: Position) -> None:
+        """Check that a leader has heard that a majority has this entry on disk, in its own term."""
+        state, durable = self.state, self.view.durable
         holders = {
             node
             for node, record in self._gossip.records.items()
@@ -230,7 +242,7 @@ class ReplicationAudit(NodeAudit):
         if durable.base.index + len(durable.log) >= position.index:
             holders.add(state.id)
 
-        committed = f"committed {entry_at(position)} as the leader of term {state.term}"
+        committed = self._describe_commit(position)
         if position.term != state.term:
             raise Broken(Audit.COMMIT, f"{committed}, by counting the copies of an older entry")
         if not is_majority(holders, state.membership):
@@ -240,13 +252,17 @@ class ReplicationAudit(NodeAudit):
                 " as durable in that term",
             )
 
-        # The new commit point must extend what any leader has committed before.
+    def _extend_committed_log(self, position: Position) -> None:
+        """Record a leader's commit point, which must extend what any leader has committed."""
+        state, auditor = self.state, self.auditor
         known = min(position.index, len(auditor.committed) - 1)
         if auditor.ancestor(position, known) != auditor.committed[known]:
-            raise Broken(
-                Audit.COMMIT, f"{committed}, but lacks {entry_at(auditor.committed[known])}"
-            )
+            lacking = entry_at(auditor.committed[known])
+            raise Broken(Audit.COMMIT, f"{self._describe_commit(position)}, but lacks {lacking}")
         auditor.committed.extend(map(state.log.position_at, range(known + 1, position.index + 1)))
+
+    def _describe_commit(self, position: Position) -> str:
+        return f"committed {entry_at(position)} as the leader of term {self.state.term}"
 
     # --- snapshots and states --------------------------------------------------------------
 
@@ -268,15 +284,19 @@ class ReplicationAudit(NodeAudit):
             )
 
     def _check_snapshot(self) -> None:
+        # A staged snapshot is the newest: it has just been taken, and is still being written.
         snapshot, auditor = self.state.staged_snapshot or self.state.snapshot, self.auditor
         assert snapshot is not None
         position = snapshot.position
         has = f"has a snapshot up to {entry_at(position)}"
-        if not auditor.is_committed(position) or position.index != self.state.applied_index:
+        if position.index != self.state.applied_index:
             raise Broken(
                 Audit.SNAPSHOTS,
                 f"{has}, but has applied the entries up to {self.state.applied_index}",
             )
+        if not auditor.is_committed(position):
+            raise Broken(Audit.SNAPSHOTS, f"{has}, which is not committed")
+
         expected = auditor.logs[position].membership
         if snapshot.membership != expected:
             problem = difference(expected, snapshot.membership, "membership")
@@ -355,18 +375,18 @@ class PullingAudit(NodeAudit):
             )
 
     def _is_source(self, node: NodeId) -> bool:
-        """Return whether ``node`` is in contact, and leads or is a link to the leader."""
+        """Return whether ``node`` is in contact, and leads or relays the leader's newer entries."""
         state, record = self.state, self._gossip.records.get(node)
         heard_at = self._gossip.heard_at.get(node)
         if record is None or heard_at is None or node in self._deaf or state.leader is None:
             return False
-        is_link = (
+        is_relay = (
             self.config.shape is not ReplicationShape.STAR
             and record.source == state.leader
             and record.last > state.log.last
         )
         is_recent = state.now - heard_at <= self.config.election_timeout_min_ns
-        return is_recent and (node == state.leader or is_link)
+        return is_recent and (node == state.leader or is_relay)
 
 
 class RecoveryAudit(NodeAudit):
@@ -388,6 +408,7 @@ class RecoveryAudit(NodeAudit):
             self._informed.add(message.source)
         if self._target_index is None and self._informed.issuperset(self.view.peers):
             for node, record in self._gossip.records.items():
+                # This is the present leader, and it has committed an entry of its own term.
                 if record.leader == node and record.term == record.commit.term == state.term:
                     self._target_index = record.commit.index
 
