@@ -66,7 +66,7 @@ def shrink_greedily(
     candidate: Value | None = value
     while candidate is not None:
         value = candidate
-        candidate = next((one for one in simpler(value) if fails(one)), None)
+        candidate = next((variant for variant in simpler(value) if fails(variant)), None)
     return value
 
 

@@ -108,7 +108,9 @@ def has_shape(shapes: Answers, call: Call, values: tuple[object, ...]) -> bool:
         return True
     shape = shapes[type(call)]
     if isinstance(call, Txn) and isinstance(shape, Mapping):
-        wanted = [each for step in call.micro if (each := shape.get(type(step))) is not None]
+        wanted = [
+            step_shape for step in call.micro if (step_shape := shape.get(type(step))) is not None
+        ]
     elif shape is None or (shape.may_lack and not values):
         return not values
     else:

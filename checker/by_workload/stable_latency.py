@@ -33,7 +33,9 @@ def stable_latencies(history: History) -> list[Metric]:
 
     Cost: O(elements * reads) for each set.
     """
-    latencies = sorted(each for part in history.by_key().values() for each in _latencies_ms(part))
+    latencies = sorted(
+        latency_ms for part in history.by_key().values() for latency_ms in _latencies_ms(part)
+    )
     if not latencies:
         return []
     count = len(latencies)
@@ -61,7 +63,7 @@ def _latencies_ms(part: History) -> Iterator[int]:
 
     # A read may show an element before its addition is acknowledged.
     unseen = set(known_at_ns)
-    for read, ids in sorted(reads, key=lambda each: each[0].completed):
+    for read, ids in sorted(reads, key=lambda pair: pair[0].completed):
         for element_id in unseen.intersection(ids):
             known_at_ns[element_id] = min(known_at_ns[element_id], read.completed)
             unseen.remove(element_id)

@@ -132,8 +132,10 @@ def check_leader_named(events: Sequence[Event]) -> Inconclusive | None:
 
 def may_have_unseen_failover(events: Sequence[Event], roles: Roles) -> bool:
     """Return whether a fault may have deposed a leader that the system has no method to name."""
+    # A system that has named a leader, or has answered that there is none, does have such a method.
     if _events_with_leader(events) or _no_leader_evidence(events):
         return False
+
     ends = _ends_of_effective_faults(events)
     faults = (event for event in events if isinstance(event, FaultBegan) and event.fault in ends)
     return any(deposed_side(fault, roles) for fault in faults)

@@ -76,24 +76,24 @@ def as_checkers(
         BadInput: A ``Checker`` declares something wrong, or its name is taken.
     """
     checkers: list[Checker] = []
-    for each in given:
-        if isinstance(each, type):
-            raise BadInput(f"the checker {each.__name__} is a class; write {each.__name__}()")
-        if isinstance(each, Checker) and (problem := _declaration_problem(each)):
-            raise BadInput(f"the checker {type(each).__name__} {problem}")
+    for entry in given:
+        if isinstance(entry, type):
+            raise BadInput(f"the checker {entry.__name__} is a class; write {entry.__name__}()")
+        if isinstance(entry, Checker) and (problem := _declaration_problem(entry)):
+            raise BadInput(f"the checker {type(entry).__name__} {problem}")
 
         # Verdicts are filed by name, so one would hide another of the same name.
         taken = {*_RESERVED_NAMES, *(checker.name for checker in (*existing, *checkers))}
-        if not isinstance(each, Checker):
-            name = getattr(each, "__name__", type(each).__name__)
-            checkers.append(FunctionChecker(_free_name(name, {*taken, *_MODEL_NAMES}), each))
-        elif each.name in taken or (existing and each.name in _MODEL_NAMES):
+        if not isinstance(entry, Checker):
+            name = getattr(entry, "__name__", type(entry).__name__)
+            checkers.append(FunctionChecker(_free_name(name, {*taken, *_MODEL_NAMES}), entry))
+        elif entry.name in taken or (existing and entry.name in _MODEL_NAMES):
             raise BadInput(
-                f"the checker {type(each).__name__} has the name {each.name!r}, which another check"
-                " has, too; give it another one with its attribute name"
+                f"the checker {type(entry).__name__} has the name {entry.name!r}, which another"
+                " check has, too; give it another one with its attribute name"
             )
         else:
-            checkers.append(each)
+            checkers.append(entry)
     return checkers
 
 

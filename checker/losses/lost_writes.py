@@ -222,7 +222,7 @@ class _KeyHistory(Struct):
         for value in initial_values:
             unread.pop(fast_value_key(value), None)
 
-        for read, value in sorted(self.answers, key=lambda each: each[0].completed):
+        for read, value in sorted(self.answers, key=lambda answer: answer[0].completed):
             if not unread:
                 return
             if is_collection and not isinstance(value, tuple):
@@ -426,7 +426,7 @@ def _key_histories(history: History, *, in_sessions: bool) -> dict[str, _KeyHist
 def _fewest_that_cover(increments: Iterable[tuple[Op, int]], deficit: int) -> list[Op]:
     """Return the largest of the (increment, amount) pairs, until they add up to ``deficit``."""
     chosen = []
-    for op, amount in sorted(increments, key=lambda each: -each[1]):
+    for op, amount in sorted(increments, key=lambda increment: -increment[1]):
         if deficit <= 0:
             break
         chosen.append(op)
@@ -436,7 +436,9 @@ def _fewest_that_cover(increments: Iterable[tuple[Op, int]], deficit: int) -> li
 
 def _witnesses(key_histories: Iterable[_KeyHistory]) -> dict[int, Op]:
     """Map the index of each call of unknown outcome to the read that confirms it, if any does."""
-    pairs = [pair for each in key_histories for pair in each.reads_of_unknown_writes()]
+    pairs = [
+        pair for key_history in key_histories for pair in key_history.reads_of_unknown_writes()
+    ]
     pairs.sort(key=lambda pair: pair[1].completed, reverse=True)  # So that the earliest read wins.
     return {write.index: read for write, read in pairs}
 

@@ -255,7 +255,7 @@ def with_initial_states(history: History, model: Model[Any], contents: Any) -> H
 
     # The history's own calls are restored before a model sees them, so only these stay stored.
     calls = (
-        StoredCall("begin", freeze({"key": key, "state": each})) for key, each in states.items()
+        StoredCall("begin", freeze({"key": key, "state": state})) for key, state in states.items()
     )
     return replace(history, initial=InitialState(states, tuple((call, Ok()) for call in calls)))
 

@@ -32,8 +32,8 @@ class ModelProxy(Model[Any]):
 
         reached: list[Any] = []
         reasons: list[str] = []
-        for each in state.states:
-            after = self._step_one(each, call, outcome)
+        for candidate in state.states:
+            after = self._step_one(candidate, call, outcome)
             if isinstance(after, Inconsistent):
                 reasons.append(after.reason)
             elif isinstance(after, Choice):

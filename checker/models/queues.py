@@ -55,7 +55,7 @@ class _Container(Model[QueueState]):
                 return (_ANY,)
             case _:
                 return tuple(
-                    ("out", value_key(each)) for each in (outcome.values if outcome else ())
+                    ("out", value_key(value)) for value in (outcome.values if outcome else ())
                 )
 
     def relies_on(self, call: Call, outcome: Ok | None) -> Iterable[Hashable]:
@@ -66,7 +66,7 @@ class _Container(Model[QueueState]):
                 return ()
             case _:
                 values = outcome.values if outcome else ()
-                return _ANY, *(("in", value_key(each)) for each in values)
+                return _ANY, *(("in", value_key(value)) for value in values)
 
 
 class Queue(_Container):

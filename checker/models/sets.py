@@ -107,7 +107,7 @@ class RepeatingSet(SetModel):
     def step(self, state: SetState, call: Call, outcome: Ok | None) -> SetState | Inconsistent:
         match call, outcome:
             case Read(), Ok(values=(tuple() as listed,)):
-                outcome = Ok(tuple({value_key(each): each for each in listed}.values()))
+                outcome = Ok(tuple({value_key(element): element for element in listed}.values()))
             case _:
                 pass
         return super().step(state, call, outcome)

@@ -76,7 +76,7 @@ def _copy_plain(part: Any) -> Any:
     if kind is dict:
         return {key: _copy_plain(value) for key, value in part.items()}
     if kind is list or kind is tuple:
-        return kind([each if type(each) in _ATOMS else _copy_plain(each) for each in part])
+        return kind([item if type(item) in _ATOMS else _copy_plain(item) for item in part])
     return set(part) if kind is set else part
 
 

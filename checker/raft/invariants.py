@@ -1,4 +1,12 @@
-"""Check a finished run by whatever evidence its nodes gave: traces, polls or both."""
+"""Check a finished run by whatever evidence its nodes gave: traces, polls or both.
+
+A *trace* has events that a node has recorded, and a *poll* is one of its answers to ``status()``.
+``check_invariants`` takes any mixture of them.  Each source reduces its evidence to facts, such as
+"n0 led term 3", and enters them in a ``Ledger``, which reports those that contradict each other.
+
+``check_traces`` is for complete traces alone, such as the built-in cluster writes.  It replays each
+node's log, and so can check more.
+"""
 
 from __future__ import annotations
 
@@ -51,6 +59,8 @@ def check_invariants(
         ``Inconclusive``.
     """
     violations = Violations()
+    # Each source has its own ledger, since its digests may not be comparable with another's.  But
+    # they all agree on what it means to lead a term.
     leaders: dict[int, Witness] = {}
     observations = []
     unfinished = None
@@ -68,12 +78,12 @@ def check_invariants(
     if not violations.checked:
         return None
 
-    observations = [each for each in observations if each.used]
+    observations = [seen for seen in observations if seen.used]
     observed = Observations(
-        used=sum(each.used for each in observations),
-        what=", ".join(each.what for each in observations),
+        used=sum(seen.used for seen in observations),
+        what=", ".join(seen.what for seen in observations),
     )
-    note = ", ".join(format_count_phrase(each.used, each.what) for each in observations)
+    note = ", ".join(format_count_phrase(seen.used, seen.what) for seen in observations)
     return violations.valid_verdict(observed, note)
 
 

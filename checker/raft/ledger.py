@@ -353,5 +353,5 @@ def _keep_last(by_term: dict[int, KnownEntry], term: int, entry: KnownEntry) -> 
 
 
 def _last_before(by_term: dict[int, KnownEntry], term: int) -> KnownEntry | None:
-    earlier = (entry for each, entry in by_term.items() if each < term)
+    earlier = (entry for entry_term, entry in by_term.items() if entry_term < term)
     return max(earlier, key=lambda entry: entry.index, default=None)

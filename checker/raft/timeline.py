@@ -146,6 +146,8 @@ def value_at(points: Sequence[Point[T]], at_ns: int, default: T) -> T:
 
 
 class _NodeTimeline:
+    """Builds the time series of one node from its events, in the order of its trace."""
+
     def __init__(self, node: str) -> None:
         self.last_event_ns = 0
         self.leaderships: list[Leadership] = []

@@ -273,11 +273,11 @@ class Violations:
         """Return which invariants were exercised, and what each of the others would need."""
         checked = self.checked | self._found.keys()
         return InvariantScope(
-            checked=tuple(each.kind for each in Invariant if each in checked),
+            checked=tuple(invariant.kind for invariant in Invariant if invariant in checked),
             unchecked={
-                each.kind: self.required_evidence.get(each, COMPLETE_TRACES)
-                for each in (*REQUIRED_EVIDENCE, *Invariant)
-                if each not in checked
+                invariant.kind: self.required_evidence.get(invariant, COMPLETE_TRACES)
+                for invariant in (*REQUIRED_EVIDENCE, *Invariant)
+                if invariant not in checked
             },
         )
 

@@ -262,7 +262,9 @@ def ambiguity_of(
         read=reads,
         choice=choice,
         choices=tuple(choices),
-        is_complete=all(len(each) <= 2 * _CANDIDATES_PER_SIDE_MAX for each in writers.values()),
+        is_complete=all(
+            len(candidates) <= 2 * _CANDIDATES_PER_SIDE_MAX for candidates in writers.values()
+        ),
         is_list_append=is_list_append,
         txn_of=writes.txn_of,
         void_if_idle=void_if_idle,

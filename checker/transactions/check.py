@@ -424,7 +424,10 @@ class _AmbiguousAnalysis:
         if implied_by("strong-read-committed").issuperset(self._models):
             # These models let a read be as stale as it likes.
             choices = enumerate(self._ambiguity.choices)
-            return {i: INITIAL_WRITER if INITIAL_WRITER in each else each[0] for i, each in choices}
+            return {
+                i: INITIAL_WRITER if INITIAL_WRITER in writers else writers[0]
+                for i, writers in choices
+            }
 
         # Search for an order under the weakest model that has one, and implies all requested ones.
         model = next(
@@ -440,7 +443,7 @@ class _AmbiguousAnalysis:
         found = solver.solve(self._budget)
         if not isinstance(found, Solution):
             return found
-        if model not in (EQUIVALENT_MODEL.get(each, each) for each in self._models):
+        if model not in (EQUIVALENT_MODEL.get(requested, requested) for requested in self._models):
             return None  # No order for a stronger model proves nothing about those requested.
 
         # The solver took every blind delete for a write. An idle one would conflict with nobody.
@@ -666,9 +669,10 @@ def _weakest_without_order(orders: OrderSolver, models: Iterable[str]) -> Iterat
         if model not in found and orders.answer(model) is Solution.NO_ORDER:
             needed = implied_by(EQUIVALENT_MODEL.get(model, model)) | implied_by(model)
             weakest = next(
-                each
-                for each in ANOMALIES
-                if each in needed and orders.answer(each, tries_cases=False) is Solution.NO_ORDER
+                weaker
+                for weaker in ANOMALIES
+                if weaker in needed
+                and orders.answer(weaker, tries_cases=False) is Solution.NO_ORDER
             )
             found.update(ruled_out_by([ANOMALIES[weakest]]))
             yield weakest
@@ -688,7 +692,7 @@ def verdict_of(result: TransactionResult, models: Sequence[str]) -> Verdict:
     relevant = [f for f in result.findings if not needed.isdisjoint(RULES_OUT[f.kind])]
     evidence = _merge_by_evidence(relevant)
     # The weakest model that is broken is named first: it says most about the system.
-    evidence.sort(key=lambda each: _strength(each[1]))
+    evidence.sort(key=lambda pair: _strength(pair[1]))
     return Invalid(
         tuple(first.anomaly(result.inferred, kinds, models, broken) for first, kinds in evidence),
         summary,

@@ -10,9 +10,14 @@ from hearsay.histories.history import History
 
 
 def dependency_graph(inferred: Inferred, history: History) -> nx.MultiDiGraph[int]:
-    """Return the graph that ``Result.dependency_graph`` describes.
+    """Return a graph with a node for each transaction, and an edge for each dependency.
 
-    An edge to an auxiliary node (see ``Graph``) becomes an edge to each transaction behind it.
+    The nodes are the indices of operations, with the attribute ``op``.  An edge has a ``kind``,
+    such as "wr", and the key that it is ``on``.
+
+    The checker's own graph is more compact.  It numbers the transactions by their *rows* in the
+    columns, and it has auxiliary nodes: instead of edges from T1 and T2 to each of T3 and T4, both
+    lead to one such node, which leads on.  Here each of those dependencies gets its own edge.
     """
     columns, compact = inferred.columns, inferred.graph
     indices: list[int] = columns.index.tolist()
@@ -20,17 +25,18 @@ def dependency_graph(inferred: Inferred, history: History) -> nx.MultiDiGraph[in
     edges = list(zip(*(array.tolist() for array in arrays), strict=True))
     auxiliary = nx.DiGraph([(src, dst) for src, dst, _, _ in edges if src >= compact.txn_count])
 
-    def transactions_at(node: int) -> list[int]:
+    def rows_at(node: int) -> list[int]:
         if node < compact.txn_count:
             return [node]
-        return sorted(each for each in nx.descendants(auxiliary, node) if each < compact.txn_count)
+        return sorted(
+            behind for behind in nx.descendants(auxiliary, node) if behind < compact.txn_count
+        )
 
-    dependencies = dict.fromkeys(
-        (indices[src], indices[row], EDGE_NAMES[kind], columns.keys[key])
-        for src, dst, kind, key in edges
-        if src < compact.txn_count
-        for row in transactions_at(dst)
-    )
+    dependencies = {}  # An ordered set, since two paths may stand for the same dependency.
+    for src, dst, kind, key in edges:
+        if src < compact.txn_count:
+            for row in rows_at(dst):
+                dependencies[indices[src], indices[row], EDGE_NAMES[kind], columns.keys[key]] = True
 
     graph: nx.MultiDiGraph[int] = nx.MultiDiGraph()
     graph.add_nodes_from((index, {"op": history.op(index)}) for index in indices)

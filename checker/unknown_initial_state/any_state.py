@@ -107,9 +107,11 @@ def _candidate_states(
         history, functions, in_real_time=in_real_time, allows_garbage_reads=may_garble
     )
     if isinstance(checker, TotalQueueChecker):  # It ignores order, and more elements never help.
-        return {key: InitialCandidates(each.values[:1]) for key, each in possible.items()}
+        return {
+            key: InitialCandidates(candidates.values[:1]) for key, candidates in possible.items()
+        }
     if isinstance(getattr(checker, "model", None), ReentrantMutex):  # It may be held many times.
-        return {key: replace(each, is_complete=False) for key, each in possible.items()}
+        return {key: replace(candidates, is_complete=False) for key, candidates in possible.items()}
     return possible
 
 

@@ -13,7 +13,7 @@ def with_anomaly_times(verdict: Verdict, history: History) -> Verdict:
     """Return ``verdict`` with ``at`` filled in for each anomaly, and the anomalies sorted."""
     if not isinstance(verdict, Invalid):
         return verdict
-    timed = (replace(each, at=visible_at(each, history)) for each in verdict.anomalies)
+    timed = (replace(anomaly, at=visible_at(anomaly, history)) for anomaly in verdict.anomalies)
     return replace(verdict, anomalies=tuple(sorted(timed, key=by_importance)))
 
 

@@ -42,7 +42,7 @@ def by_signature(verdicts: Mapping[str, Verdict]) -> dict[Signature, list[Anomal
             pairs += [(checker, anomaly) for anomaly in verdict.anomalies]
 
     found: dict[Signature, list[Anomaly]] = {}
-    for checker, anomaly in sorted(pairs, key=lambda each: by_importance(each[1])):
+    for checker, anomaly in sorted(pairs, key=lambda pair: by_importance(pair[1])):
         found.setdefault(signature_of(checker, anomaly), []).append(anomaly)
     return found
 

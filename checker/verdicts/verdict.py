@@ -331,7 +331,7 @@ def with_left_out(verdict: Verdict, left_out: tuple[tuple[str, int], ...]) -> Ve
 def _earliest_per_kind(found: Iterable[Anomaly]) -> Iterator[Anomaly]:
     shown = Counter[tuple[str, str, Severity]]()
     # Operations are numbered in order of time, so this keeps the earliest.
-    for anomaly in sorted(found, key=lambda each: max(each.evidence, default=-1)):
+    for anomaly in sorted(found, key=lambda anomaly: max(anomaly.evidence, default=-1)):
         shown[anomaly.kind, anomaly.symptom, anomaly.severity] += 1
         if shown[anomaly.kind, anomaly.symptom, anomaly.severity] <= SHOWN_MAX:
             yield anomaly
@@ -415,12 +415,12 @@ def _merge_observations(observed: Sequence[Observations]) -> Observations:
     Checkers that leave out answers for the same reason leave out the same ones, counted once.
     """
     left_out = Counter[str]()
-    for each in observed:
-        for reason, count in each.left_out:
+    for seen in observed:
+        for reason, count in seen.left_out:
             left_out[reason] = max(left_out[reason], count)
     return Observations(
-        used=sum(each.used for each in observed),
-        what=", ".join(dict.fromkeys(each.what for each in observed)),
+        used=sum(seen.used for seen in observed),
+        what=", ".join(dict.fromkeys(seen.what for seen in observed)),
         left_out=tuple(left_out.items()),
-        allowed=tuple(flaw for each in observed for flaw in each.allowed),
+        allowed=tuple(flaw for seen in observed for flaw in seen.allowed),
     )

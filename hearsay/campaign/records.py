@@ -276,10 +276,10 @@ class CampaignResults:
     @property
     def run_names(self) -> frozenset[str]:
         """Return the names of all runs that the records refer to."""
-        names = [one.run for one in self.by_task.values()]
-        names += [one.logs for one in self.by_task.values()]
-        names += [one.run for attempts in self.reruns.values() for one in attempts]
-        names += [one.run for one in self.shrunk.values()]
+        names = [result.run for result in self.by_task.values()]
+        names += [result.logs for result in self.by_task.values()]
+        names += [rerun.run for attempts in self.reruns.values() for rerun in attempts]
+        names += [shrunk.run for shrunk in self.shrunk.values()]
         return frozenset(filter(None, names))
 
     @property

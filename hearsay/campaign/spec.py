@@ -74,10 +74,10 @@ def _one_or_several(kind: Any) -> Any:
 _Options: Any = defstruct(
     "_Options",
     [
-        (name, _one_or_several(one.input_type) | None, None)
-        for one in OPTIONS.values()
-        for name in one.spellings
-        if one.name != "seed"
+        (name, _one_or_several(option.input_type) | None, None)
+        for option in OPTIONS.values()
+        for name in option.spellings
+        if option.name != "seed"
     ],
     frozen=True,
     kw_only=True,
@@ -308,8 +308,8 @@ def tasks_of(
             runs = _listed_tasks(matrix, seeds)
         tasks += (replace(task, matrix=number) for task in runs)
 
-    for index, one in enumerate(choices):
-        for sampled in startup_checks(one):
+    for index, own_choices in enumerate(choices):
+        for sampled in startup_checks(own_choices):
             check = sampled_task(choices, index, sampled, first_fresh_seed)
             tasks.append(replace(check, is_startup_check=True))
     return tuple(replace(task, number=number) for number, task in enumerate(tasks))
@@ -318,7 +318,7 @@ def tasks_of(
 def combinations(matrix: Matrix) -> list[GivenOptions]:
     """Return the options of each combination, in order; raise ``BadInput`` if one is wrong."""
     typed = _raw_combinations(matrix)
-    return [parse_options(with_defaults(one) if matrix.is_live else one) for one in typed]
+    return [parse_options(with_defaults(given) if matrix.is_live else given) for given in typed]
 
 
 def _typed_options(matrix: Matrix) -> list[GivenOptions]:
@@ -380,7 +380,7 @@ def _with_options(matrix: Matrix, raw_options: Mapping[str, Any]) -> Matrix:
 
 def _raw_combinations(matrix: Matrix) -> Iterator[dict[str, Any]]:
     axes = {option.identifier: values for option, _, values in _axes(matrix)}
-    return (dict(zip(axes, one, strict=True)) for one in product(*axes.values()))
+    return (dict(zip(axes, values, strict=True)) for values in product(*axes.values()))
 
 
 def _is_random(matrix: Matrix) -> bool:
@@ -425,9 +425,9 @@ def _listed_tasks(matrix: Matrix, seeds: range) -> Iterator[Task]:
 
 def _random_tasks(matrix: int, seeds: range, choices: Sequence[Choices]) -> Iterator[Task]:
     samplers = {
-        index: sample(one, derive_rng(seeds[0], "campaign", str(index)))
-        for index, one in enumerate(choices)
-        if one.matrix == matrix
+        index: sample(own_choices, derive_rng(seeds[0], "campaign", str(index)))
+        for index, own_choices in enumerate(choices)
+        if own_choices.matrix == matrix
     }
     for seed, index in product(seeds, samplers):
         yield sampled_task(choices, index, next(samplers[index]), seed)

@@ -136,7 +136,9 @@ class Caller:
         if not isinstance(paced, Stagger):
             return  # A script has no rate, and it has the calls of its bursts already.
 
-        idle = [each for each in processes.free if f"n{processes.node_index(each)}" in nodes]
+        idle = [
+            process for process in processes.free if f"n{processes.node_index(process)}" in nodes
+        ]
         workload = paced.inner
         while idle:
             decision, workload = self.peek(workload, idle)

@@ -92,7 +92,7 @@ class Pool(Generic[Item, Result]):
 
         waiting = iter(items)
         is_throttled = self._dispatch(waiting)
-        while busy := {one.connection: one for one in self._workers if one.busy}:
+        while busy := {worker.connection: worker for worker in self._workers if worker.busy}:
             for ready in wait(list(busy), _POLL_INTERVAL_S):
                 assert isinstance(ready, Connection)
                 worker = busy[ready]
@@ -109,8 +109,8 @@ class Pool(Generic[Item, Result]):
 
     def _dispatch(self, waiting: Iterator[Item]) -> bool:
         """Give items to the idle workers; return whether one had to wait for room."""
-        for idle in (one for one in self._workers if not one.busy):
-            busy_count = sum(one.busy for one in self._workers)
+        for idle in (worker for worker in self._workers if not worker.busy):
+            busy_count = sum(worker.busy for worker in self._workers)
             if busy_count and not self._has_capacity(busy_count):
                 return True
             idle.submit_next(waiting)
@@ -147,6 +147,8 @@ class WorkerDied(EnvironmentFailure):
 
 
 class _Worker(Generic[Item, Result]):
+    """A forked process that works on one item at a time, and the pipe that leads to it."""
+
     def __init__(self, work: Callable[[Item], Result], timeout_s: Callable[[Item], float]) -> None:
         # A forked process has all modules and compiled code of this one from the start.
         context = multiprocessing.get_context("fork")

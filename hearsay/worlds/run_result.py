@@ -94,7 +94,8 @@ class RunResult(Result):
     def shrink_lines(self) -> list[str]:
         """Return a line with the command that shrinks the run, if it is stored and invalid."""
         # That a part of the run exceeds a limit on the whole would explain nothing.
-        if all(each.kind == LIMIT_EXCEEDED for each in self.anomalies) or self.directory is None:
+        only_exceeds_limits = all(anomaly.kind == LIMIT_EXCEEDED for anomaly in self.anomalies)
+        if only_exceeds_limits or self.directory is None:
             return []
         return [f"shrink  {self.directory.command('shrink')}"]
 

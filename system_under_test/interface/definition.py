@@ -245,7 +245,10 @@ def options_of(system: System) -> dict[str, Any]:
         BadInput: A type annotation in the system's class cannot be resolved.
     """
     try:
-        return {one.attribute: one.kind for one in options.declared_options(system, Reconfigurable)}
+        return {
+            option.attribute: option.kind
+            for option in options.declared_options(system, Reconfigurable)
+        }
     except BadSetting as error:
         raise BadOption("--system", error.problem) from error
 

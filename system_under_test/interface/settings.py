@@ -141,9 +141,11 @@ class Clients:
     never_blocks: bool = False
 
     def __post_init__(self) -> None:
-        for one in require_tuple("Clients.refusals", self.refusals):
-            if not isinstance(one, type | str | int):
-                raise TypeError(f"Clients.refusals has {one!r}, neither a class nor an error code")
+        for refusal in require_tuple("Clients.refusals", self.refusals):
+            if not isinstance(refusal, type | str | int):
+                raise TypeError(
+                    f"Clients.refusals has {refusal!r}, neither a class nor an error code"
+                )
         _require_types(
             self, smart=bool, interleaves_transactions=bool, grace_ms=int, never_blocks=bool
         )
@@ -152,9 +154,10 @@ class Clients:
 
     def is_refusal(self, error: BaseException) -> bool:
         """Return whether ``error`` matches one of the ``refusals``."""
-        if isinstance(error, tuple(one for one in self.refusals if isinstance(one, type))):
+        classes = tuple(refusal for refusal in self.refusals if isinstance(refusal, type))
+        if isinstance(error, classes):
             return True
-        codes = {str(one) for one in self.refusals if not isinstance(one, type)}
+        codes = {str(refusal) for refusal in self.refusals if not isinstance(refusal, type)}
         # An errno does not tell whether the call was executed (104: connection reset).
         return not isinstance(error, OSError) and not codes.isdisjoint(_error_codes(error))
 

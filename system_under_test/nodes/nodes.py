@@ -296,7 +296,9 @@ class Nodes:
             self.require_no_early_death()
             self.guarded.raise_user_error()
             # One more failure may be that of a start from before the others were ready.
-            are_stuck = all(each.count >= before.get(node, 0) + 2 for node, each in failing.items())
+            are_stuck = all(
+                failures.count >= before.get(node, 0) + 2 for node, failures in failing.items()
+            )
             if is_setup_due and are_stuck and len(failing) < len(self._members):
                 return  # Other nodes are up, so the setup can run, and may be what these lack.
             for node, failed in failing.items():
@@ -335,7 +337,9 @@ class Nodes:
         """Kill all processes that Hearsay has started, and remove the traces that stayed empty."""
         members = self._members.values()
         try:
-            await wait_all(each.process.kill() for each in members if each.process is not None)
+            await wait_all(
+                member.process.kill() for member in members if member.process is not None
+            )
         finally:
             for member in members:
                 with suppress(OSError):

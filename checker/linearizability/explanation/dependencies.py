@@ -244,7 +244,7 @@ class SourceIndex:
 
         # An answered write that ended before ``horizon`` was overwritten before ``op`` began.
         latest = self._latest_effect(op)
-        began_in_time = bisect_right(writers.answered, latest, key=lambda each: each[1].invoked)
+        began_in_time = bisect_right(writers.answered, latest, key=lambda writer: writer[1].invoked)
         horizon = self._overwriters.latest_start(needed, before=op.invoked)
         sources: list[int] = []
         for i in reversed(range(began_in_time)):
@@ -299,7 +299,7 @@ class _Overwriters:
         The last one with a value other than "a" began at time 7.
         """
         latest, value, runner_up = _MIN_TIME, None, _MIN_TIME
-        for completed, invoked, installed in sorted(ok_writes, key=lambda each: each[:2]):
+        for completed, invoked, installed in sorted(ok_writes, key=lambda write: write[:2]):
             if installed == value:
                 latest = max(latest, invoked)
             elif invoked > latest:

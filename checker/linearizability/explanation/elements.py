@@ -130,7 +130,7 @@ def explain_missing(culprits: Sequence[Op], clock: TimeFormatter) -> Explanation
             Op(call=Read(), outcome=Ok(values=((tuple() | None) as seen,))) as read,
             Op(call=Add(element=element) | Append(element=element)) as add,
         ) if add.completed < read.invoked:
-            if any(strict_equal(element, each) for each in seen or ()):
+            if any(strict_equal(element, shown) for shown in seen or ()):
                 return None
             container = "set" if isinstance(add.call, Add) else "list"
             brief = f"process {read.process} read a {container} without {describe_value(element)}"
@@ -256,6 +256,8 @@ def explain_duplicate(ops: Sequence[Op], read: Op) -> tuple[Explanation, list[Op
 
 @dataclass(frozen=True, slots=True)
 class _ElementExplainer:
+    """Knows the calls that have put each element in: ``offers`` may have, and ``failed`` not."""
+
     offers: dict[Hashable, list[Op]]
     failed: dict[Hashable, list[Op]]
     clock: TimeFormatter
@@ -270,7 +272,7 @@ class _ElementExplainer:
         """
         if not _is_seen(op, token):
             return None
-        sources = [each for each in self.offers.get(token, ()) if each is not op]
+        sources = [offer for offer in self.offers.get(token, ()) if offer is not op]
         saw = f"process {op.process}'s {_describe_op(op)} at {self.clock(op.completed)}"
         element = _describe_element(token)
         if not sources:
@@ -283,7 +285,7 @@ class _ElementExplainer:
             acts = OpDescriber(self.clock)
             return explain_failed(f"{saw} shows {element}", acts.action(op), failed_adds, acts)
 
-        first = min(sources, key=lambda each: each.invoked)
+        first = min(sources, key=lambda source: source.invoked)
         if first.invoked > op.completed:
             return Explanation(
                 symptoms.FROM_THE_FUTURE,
@@ -296,7 +298,7 @@ class _ElementExplainer:
         taken = self.offers.get(_dequeue_token(token), [])
         if len(taken) > len(sources):
             takers = " and ".join(
-                f"process {each.process} (at {self.clock(each.completed)})" for each in taken
+                f"process {taker.process} (at {self.clock(taker.completed)})" for taker in taken
             )
             times = format_times(len(sources))
             return Explanation(

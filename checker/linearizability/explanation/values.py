@@ -84,8 +84,8 @@ def describe_sources(ops: Sequence[Op], op: Op, model: ValueModel, clock: TimeFo
     if index.value_seen(op) is None:
         return ""
     sources = [
-        describer.noun_phrase(each) + unknown_outcome_suffix(each)
-        for each in index.possible_sources(op)
+        describer.noun_phrase(source) + unknown_outcome_suffix(source)
+        for source in index.possible_sources(op)
     ]
     if index.is_initial(op):
         sources.insert(0, "the start")
@@ -153,7 +153,7 @@ class _ValueExplainer:
         """Explain a stale read: the value that ``op`` saw was overwritten before ``op`` began."""
         value = describe_seen(op)
         sources_end = self.index.sources_completed_at(op)
-        for other in sorted(self.evidence, key=lambda each: each.invoked):
+        for other in sorted(self.evidence, key=lambda cited: cited.invoked):
             if other.invoked < sources_end or not precedes(other, op):
                 continue
             held = self.index.value_after(other)
@@ -223,19 +223,19 @@ class _ValueExplainer:
         if not self.index.replaces(op):
             return None
         conflicting = [
-            each for each in self.swaps if self.index.value_seen(each) == self.index.value_seen(op)
+            swap for swap in self.swaps if self.index.value_seen(swap) == self.index.value_seen(op)
         ]
         times = self.index.count_origins(op, self.index.writers(op))
         if len(conflicting) <= times:
             return None
 
         claims = " and ".join(
-            f"{self.describer.noun_phrase(each)} (answered at {self.clock(each.completed)})"
-            for each in conflicting
+            f"{self.describer.noun_phrase(swap)} (answered at {self.clock(swap.completed)})"
+            for swap in conflicting
         )
         both = "both" if len(conflicting) == 2 else "all"
         often = f"only {format_times(times)}"
-        processes = " and ".join(f"process {each.process}" for each in conflicting)
+        processes = " and ".join(f"process {swap.process}" for swap in conflicting)
         return Explanation(
             symptoms.LOST_UPDATE,
             f"{claims} {both} succeeded, although {describe_seen(op)} appeared "
@@ -324,7 +324,7 @@ class _ValueIndex:
 
     def writers(self, op: Op) -> list[Op]:
         """Return the other ops that may have written the value that ``op`` saw."""
-        return [each for each in self._writers.get(self.value_seen(op), []) if each is not op]
+        return [writer for writer in self._writers.get(self.value_seen(op), []) if writer is not op]
 
     def count_origins(self, op: Op, writers: Sequence[Op]) -> int:
         """Count ``writers``, and also the initial state if ``op`` saw the initial value."""
@@ -343,7 +343,7 @@ class _ValueIndex:
     def failed_writers(self, op: Op) -> list[Op]:
         """Return the failed or refused calls that had tried to write what ``op`` saw."""
         failed = self._failed.get(self.value_seen(op), [])
-        return [each for each in failed if each is not op and not precedes(op, each)]
+        return [writer for writer in failed if writer is not op and not precedes(op, writer)]
 
     def value_after(self, op: Op) -> Hashable | None:
         """Return the value that ``op`` wrote, or else the one it saw; None unless ``op`` is ok."""
@@ -380,7 +380,7 @@ class _ValueIndex:
         sources = self._writers_invoked_in_time(op)
         if self.count_origins(op, sources) == 1:
             return Nanos(0)
-        return max((each.completed for each in sources), default=Nanos(0))
+        return max((source.completed for source in sources), default=Nanos(0))
 
     def is_written_before(self, op: Op, other: Op) -> bool:
         """Return whether the value that ``op`` saw was certainly written before ``other`` began.
@@ -390,10 +390,10 @@ class _ValueIndex:
         that began after ``op`` ended do not count.
         """
         sources = self._writers_invoked_in_time(op)
-        if all(precedes(each, other) for each in sources):
+        if all(precedes(source, other) for source in sources):
             return True
         seen_first = self._seen_first.get(self.value_seen(op), FOREVER)
         return self.count_origins(op, sources) == 1 and seen_first < other.invoked
 
     def _writers_invoked_in_time(self, op: Op) -> list[Op]:
-        return [each for each in self.writers(op) if each.invoked <= op.completed]
+        return [writer for writer in self.writers(op) if writer.invoked <= op.completed]

@@ -66,7 +66,7 @@ def explain_violations(
         yield from takewhile(lambda _: not budget.deadline(), keys)
 
     # One key alone may not tell a lost write from a stale read, so look at the misses of all keys.
-    reported = {each.symptom for each in shown}
+    reported = {anomaly.symptom for anomaly in shown}
     hidden: dict[str, Anomaly] = {}
     if symptoms.LOST_WRITE in reported:
         misses = symptoms.MissedWrites(
@@ -74,8 +74,11 @@ def explain_violations(
         )
         if misses.are_stale_reads():
             stale = partial(replace, symptom=symptoms.STALE_READ)
-            shown = [stale(each) if each.symptom == symptoms.LOST_WRITE else each for each in shown]
-            reported = {each.symptom for each in shown}
+            shown = [
+                stale(anomaly) if anomaly.symptom == symptoms.LOST_WRITE else anomaly
+                for anomaly in shown
+            ]
+            reported = {anomaly.symptom for anomaly in shown}
             if loss := misses.lost_in_a_crash():
                 hidden[symptoms.LOST_WRITE] = explain_loss(loss)
 

@@ -62,14 +62,14 @@ def conflicting_zones(
         model: Tells which value each operation writes or sees.
     """
     zones = _zones(ops, evidence, model)
-    for one in zones:
-        if one.latest_start >= one.earliest_end:
+    for zone in zones:
+        if zone.latest_start >= zone.earliest_end:
             continue  # A single moment is enough for this zone.
         for other in zones:
-            must_precede = one.latest_start < other.earliest_end
-            must_follow = other.latest_start < one.earliest_end
-            if one is not other and must_precede and must_follow:
-                return one, other
+            must_precede = zone.latest_start < other.earliest_end
+            must_follow = other.latest_start < zone.earliest_end
+            if zone is not other and must_precede and must_follow:
+                return zone, other
     return None
 
 

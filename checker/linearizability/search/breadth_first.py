@@ -425,7 +425,7 @@ class _Search(Generic[State]):
                 ends[state] = DeadEnd(
                     state=self._model.describe(state),
                     reason=after.reason,
-                    order=tuple(each.index for each in unwind(entries[0].trail)),
+                    order=tuple(op.index for op in unwind(entries[0].trail)),
                     answer=after.answer,
                 )
         return tuple(ends.values())

@@ -69,9 +69,9 @@ def _effective_ops(
     for op in ops:  # The list grows, since an unknown compare-and-set needs a value, too.
         key, value = object_key(op.call, model), model.needs(op.call, answer_of(op))
         sources = writers.pop((key, value), [])
-        unknown = [each for each in sources if not isinstance(each.outcome, Ok)]
+        unknown = [source for source in sources if not isinstance(source.outcome, Ok)]
         is_ambiguous = len(sources) > 1 or value == initial[key]
-        if is_ambiguous and any(model.needs(each.call, None) is not None for each in unknown):
+        if is_ambiguous and any(model.needs(source.call, None) is not None for source in unknown):
             return None
         ops += unknown
     return sorted(ops, key=lambda op: op.index)

@@ -60,7 +60,7 @@ def record_partial_traces(
         DeadlineExceeded: The ``deadline`` has passed.
     """
     kinds = [{event.type for event in events} for events in traces.values()]
-    appending = sum("appended" in each for each in kinds)
+    appending = sum("appended" in recorded for recorded in kinds)
     # A gap in one log's indexes means batches or snapshots that no trace records.  These may
     # replace entries unnoticed in the other logs, too.
     follows_logs = not any(map(_has_index_gaps, traces.values()))
@@ -98,7 +98,7 @@ def record_partial_traces(
     if ledger.leaders and traced_nodes > 1:
         ledger.violations.checked.add(Invariant.ELECTION_SAFETY)
     # A leader that commits leaves its term in its own trace, and in the logs of a majority.
-    all_record_terms = all(each & {"role_changed", "appended"} for each in kinds)
+    all_record_terms = all(recorded & {"role_changed", "appended"} for recorded in kinds)
     ledger.finish(knows_all_terms=all_record_terms or 2 * appending > len(kinds))
     return Observations(used=count, what="node events")
 

@@ -60,7 +60,7 @@ def leader_claims(incarnation: Incarnation) -> Iterator[LeaderClaim]:
     an old term: etcd, for one, reports the term of the entry that it applied last.
     """
     streaks = list(incarnation.streaks(lambda status: (status.term, status.role)))
-    leads = [False, *(each.status.role == LEADER for each in streaks), False]
+    leads = [False, *(streak.status.role == LEADER for streak in streaks), False]
     term_streaks = incarnation.streaks(lambda status: status.term)
     settled_terms = [streak.status.term for streak in term_streaks if streak.is_settled]
 
@@ -88,7 +88,7 @@ def leader_claims(incarnation: Incarnation) -> Iterator[LeaderClaim]:
         is_certain = (
             outlasts_stall or term in settled_terms or (streak.is_certain() and not leads_next)
         )
-        later_terms = (each.status.term for each in streaks[k:] if each.status.term != term)
+        later_terms = (later.status.term for later in streaks[k:] if later.status.term != term)
         yield LeaderClaim(
             term,
             streak,
@@ -117,8 +117,10 @@ def record_leaders(incarnations: Sequence[Incarnation], ledger: Ledger) -> None:
     # Begin with the highest term, because the leaders of later terms can make a claim certain.
     leaders: dict[int, str] = {}
     for term in sorted({claim.term for claim in all_claims}, reverse=True):
-        rivals = sorted((each for each in all_claims if each.term == term), key=_claim_start_ns)
-        certain = [each for each in rivals if each.is_certain or _has_no_other_term(each, leaders)]
+        rivals = sorted((claim for claim in all_claims if claim.term == term), key=_claim_start_ns)
+        certain = [
+            rival for rival in rivals if rival.is_certain or _has_no_other_term(rival, leaders)
+        ]
         if not certain:
             continue
         leaders[term] = certain[0].streak.polls[0].node
@@ -126,7 +128,7 @@ def record_leaders(incarnations: Sequence[Incarnation], ledger: Ledger) -> None:
         # An uncertain claim counts, too, if it began well before the first certain leader was
         # elected. Its node cannot have led a later term before this term had its leader.
         earlier = (
-            each for each in rivals if _claim_start_ns(each) + HOLD_NS <= certain[0].after_ns
+            rival for rival in rivals if _claim_start_ns(rival) + HOLD_NS <= certain[0].after_ns
         )
         for claim in (*earlier, *certain):
             ledger.record_leader(term, claim.streak.witness(f"led term {term}"))

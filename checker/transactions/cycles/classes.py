@@ -48,6 +48,8 @@ EDGE_NAMES: Final[Mapping[int, str]] = {
 }
 """The conventional name of each kind of edge, as shown in explanations and drawings."""
 
+# An inferred ww edge is certain only from read committed up.  So it counts as a ww edge in every
+# class but G0, which even read uncommitted forbids; a cycle of ww edges that needs one is a G1c.
 _WRITES: Final = (WW, WW_INFERRED)
 _DEPENDENCIES: Final = (WW, WW_INFERRED, WR)
 
@@ -56,9 +58,11 @@ _DEPENDENCIES: Final = (WW, WW_INFERRED, WR)
 class CycleClass:
     """A set of cycles, recognized by an automaton that walks along them.
 
+    It is in state 0 after the first edge, which the search chooses: a ww edge for G0, a wr edge or
+    an inferred ww edge for G1c, and an rw edge for all others.
+
     Attributes:
         name: The name of the anomaly.
-        first_edge: The kind of edge to begin with; the automaton is then in state 0.
         transitions: ``transitions[state][kind]`` is the next state; an edge kind that is missing is
             forbidden.
         extra_transitions: ``extra_transitions[state]`` is the next state after a process or
@@ -69,7 +73,6 @@ class CycleClass:
     """
 
     name: str
-    first_edge: int
     transitions: tuple[Mapping[int, int], ...]
     extra_transitions: tuple[int, ...]
     accepts: tuple[int, ...]
@@ -81,7 +84,8 @@ class CycleClass:
         -1 means that the edge is forbidden. ``extras`` lists the further kinds of edges (process,
         realtime) that the cycle may use.
         """
-        # ``shortest_cycle`` compares keys only if the table has the column ``SAME_KEY``.
+        # There is a column for each kind of edge, and ``SAME_KEY`` is the highest kind.
+        # ``shortest_cycle`` compares keys only if the table has that column.
         column_count = SAME_KEY + 1 if self.per_key else SAME_KEY
         table = np.full((len(self.transitions), column_count), -1, dtype=np.int64)
         for state, steps in enumerate(self.transitions):
@@ -102,19 +106,15 @@ def _transitions_to(kinds: Sequence[int], state: int) -> dict[int, int]:
     return dict.fromkeys(kinds, state)
 
 
-G0: Final = CycleClass(
-    name="G0", first_edge=WW, transitions=({WW: 0},), extra_transitions=(0,), accepts=(0,)
-)
+G0: Final = CycleClass(name="G0", transitions=({WW: 0},), extra_transitions=(0,), accepts=(0,))
 G1C: Final = CycleClass(
     name="G1c",
-    first_edge=WR,
     transitions=(_transitions_to(_DEPENDENCIES, 0),),
     extra_transitions=(0,),
     accepts=(0,),
 )
 G_SINGLE: Final = CycleClass(
     name="G-single",
-    first_edge=RW,
     transitions=(_transitions_to(_DEPENDENCIES, 0),),
     extra_transitions=(0,),
     accepts=(0,),
@@ -123,7 +123,6 @@ G_NONADJACENT: Final = CycleClass(
     # States 0 and 1: one rw edge so far. States 2 and 3: several.
     # In states 0 and 2 the last edge was rw, so the next one must not be.
     name="G-nonadjacent",
-    first_edge=RW,
     transitions=(
         _transitions_to(_DEPENDENCIES, 1),
         {**_transitions_to(_DEPENDENCIES, 1), RW: 2},
@@ -135,9 +134,9 @@ G_NONADJACENT: Final = CycleClass(
 )
 G2_ITEM: Final = CycleClass(
     # States: 0, just after the first rw edge; 1, after an edge other than rw; 2, just after a later
-    # rw edge; 3, two rw edges in a row have been seen.
+    # rw edge; 3, two rw edges in a row have been seen.  State 2 accepts as well: the cycle then
+    # ends with an rw edge, which is adjacent to the first one.
     name="G2-item",
-    first_edge=RW,
     transitions=(
         {**_transitions_to(_DEPENDENCIES, 1), RW: 3},
         {**_transitions_to(_DEPENDENCIES, 1), RW: 2},
@@ -150,7 +149,6 @@ G2_ITEM: Final = CycleClass(
 FRACTURED_READ: Final = CycleClass(
     # The reader missed a version, but read something else that its writer had written.
     name="fractured-read",
-    first_edge=RW,
     transitions=({SAME_KEY: 0, WR: 1}, {}),
     extra_transitions=(-1, -1),
     accepts=(1,),
@@ -159,7 +157,6 @@ FRACTURED_READ: Final = CycleClass(
 WRITE_CONFLICT: Final = CycleClass(
     # The reader missed a version, and yet overwrote something that its writer had written.
     name="write-conflict",
-    first_edge=RW,
     transitions=({SAME_KEY: 0, **_transitions_to(_WRITES, 1)}, {}),
     extra_transitions=(-1, -1),
     accepts=(0, 1),
@@ -168,7 +165,6 @@ WRITE_CONFLICT: Final = CycleClass(
 G_CURSOR: Final = CycleClass(
     # The reader missed a version, and then overwrote it.
     name="G-cursor",
-    first_edge=RW,
     transitions=({SAME_KEY: 0},),
     extra_transitions=(-1,),
     accepts=(0,),
@@ -177,7 +173,6 @@ G_CURSOR: Final = CycleClass(
 CAUSAL_VIOLATION: Final = CycleClass(
     # The reader missed a version whose writer is in its causal past.
     name="causal-violation",
-    first_edge=RW,
     transitions=({SAME_KEY: 0, WR: 1}, {WR: 1}),
     extra_transitions=(1, 1),
     accepts=(1,),
@@ -186,7 +181,6 @@ CAUSAL_VIOLATION: Final = CycleClass(
 PREFIX_VIOLATION: Final = CycleClass(
     # Every rw edge comes right after a wr edge. States: the last edge was wr (1) or not (0).
     name="prefix-violation",
-    first_edge=RW,
     transitions=(
         {**_transitions_to(_WRITES, 0), WR: 1},
         {**_transitions_to(_WRITES, 0), WR: 1, RW: 0},
@@ -195,9 +189,9 @@ PREFIX_VIOLATION: Final = CycleClass(
     accepts=(1,),
 )
 G_UPDATE: Final = CycleClass(
-    # Any cycle in which all transactions write, except for one at most.
+    # Any cycle in which all transactions write, except for one at most.  The automaton allows every
+    # cycle; the search bans the read-only transactions, but for the one at which it starts.
     name="G-update",
-    first_edge=RW,
     transitions=({**_transitions_to(_DEPENDENCIES, 0), RW: 0},),
     extra_transitions=(0,),
     accepts=(0,),

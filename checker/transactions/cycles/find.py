@@ -64,6 +64,12 @@ _MASK_BITS: Final = 2_048
 _WORK_MAX: Final = 30
 """The work limit, in graph traversals, for more or shorter examples of an anomaly already found."""
 
+_EDGES_MIN: Final = 1_000
+"""A traversal counts as this many edges more than the graph has, so that small ones get enough."""
+
+_FIRST_EXAMPLE_FACTOR: Final = 8
+"""The search for a class that may have no cycle gets this many times ``_WORK_MAX``."""
+
 _WORK_UNLIMITED: Final = 1 << 55
 
 _ADYA: Final = (G0, G1C, G_SINGLE, G_NONADJACENT, G2_ITEM)
@@ -169,7 +175,9 @@ class _CyclicSubgraph:
         """Return each rw edge that closes a cycle whose other edges have a kind in ``kinds``."""
         path_edges = self.edges_of_kinds(kinds)
         count, component = strong_components(self.nodes, self.src[path_edges], self.dst[path_edges])
-        # Paths never lead to a component with a higher number.
+
+        # From here on, a node is a whole component, and paths lead only to lower numbers.  So an rw
+        # edge to a lower number closes no cycle, and ``forward`` is in topological order.
         src, dst = component[self.src], component[self.dst]
         forward = path_edges[np.argsort(-src[path_edges])]
         candidates = np.flatnonzero((self.kind == RW) & (src <= dst))
@@ -180,14 +188,15 @@ class _CyclicSubgraph:
         closes = np.zeros(len(src), dtype=np.bool_)
         for begin in range(0, len(candidates), _MASK_BITS):
             batch = candidates[begin : begin + _MASK_BITS]
+            # Only the edges between the batch's highest and lowest ends can lie on its paths.
             between = forward[
                 (src[forward] <= dst[batch].max()) & (dst[forward] >= src[batch].min())
             ]
             reached_by = [0] * count
             for bit, v in enumerate(dst[batch].tolist()):
                 reached_by[v] |= 1 << bit
-            for u, v in zip(src[between].tolist(), dst[between].tolist(), strict=True):
-                reached_by[v] |= reached_by[u]
+            for tail, head in zip(src[between].tolist(), dst[between].tolist(), strict=True):
+                reached_by[head] |= reached_by[tail]
             closes[batch] = [reached_by[u] >> bit & 1 for bit, u in enumerate(src[batch].tolist())]
         return np.flatnonzero(closes)
 
@@ -208,7 +217,7 @@ class _CyclicSubgraph:
         # Node u becomes 2u, which an rw edge may leave, and 2u + 1. An edge out of an auxiliary
         # node only continues a dependency, so it stays in the same copy.
         allows_rw = is_of_kinds(kind, before_rw)
-        target = 2 * dst + ~allows_rw
+        target = np.where(allows_rw, 2 * dst, 2 * dst + 1)
         target_from_first = np.where(is_aux, 2 * dst, target)
         target_from_second = np.where(is_aux, 2 * dst + 1, target)
         split_src = np.concatenate([2 * src, (2 * src + 1)[kind != RW]])
@@ -235,6 +244,8 @@ class _CycleSearch:
         self._requested = frozenset().union(*map(implied_by, requested))
         self._deadline = deadline
         self._g_single_edges: Int64s = np.empty(0, dtype=np.int64)
+        """The rw edges of plain G-single cycles.  ``find_adya_cycles`` finds them, at some cost,
+        and most special cycles begin with one."""
         self.found: list[Cycle] = []
         self.undecided: list[str] = []
 
@@ -292,6 +303,7 @@ class _CycleSearch:
             case "G1c":
                 edges = subgraph.edges_of_kinds(depends)
                 first = subgraph.within_components(edges, WR)
+                # A cycle of ww edges alone is a G1c, too, if one of them is only inferred.
                 return first if len(first) else subgraph.within_components(edges, WW_INFERRED)
             case "G-single":
                 first = subgraph.closing_rw_edges(depends)
@@ -327,9 +339,12 @@ class _CycleSearch:
             return
 
         shown = np.zeros(subgraph.nodes, dtype=np.uint8)  # The nodes of the examples so far.
-        avoid = shown if banned is None else banned.copy()
-        soft_limit = _WORK_MAX * (len(subgraph.src) + 1_000)
-        hard_limit = _WORK_UNLIMITED if proven else 8 * soft_limit
+        avoid = np.zeros_like(shown) if banned is None else banned.copy()  # Those, and ``banned``.
+
+        # Both limits count edges.  The soft one ends the search for a shorter or a further example,
+        # and the hard one that for the first.
+        soft_limit = _WORK_MAX * (len(subgraph.src) + _EDGES_MIN)
+        hard_limit = _WORK_UNLIMITED if proven else _FIRST_EXAMPLE_FACTOR * soft_limit
         examples, examples_max = 0, EXAMPLES_MAX
         # Of equally short cycles, the first one that is found is kept: make that the earliest.
         first = first[
@@ -351,8 +366,8 @@ class _CycleSearch:
                 hard_limit=hard_limit,
             )
             if not edges:
-                # An Adya class is never undecided: its search gives up only after a worse class was
-                # found, and that one already rules out the same models.
+                # The work limit leaves no Adya class undecided: such a search has one only after a
+                # worse class was found, and that one already rules out the same models.
                 if not examples and work >= hard_limit and kind not in _ADYA:
                     self.undecided.append(kind.name)
                 return
@@ -396,7 +411,7 @@ class _CycleSearch:
         length_max = 1 << 30
         done = 0
         for edge in first:
-            search = sized(shortest_cycle, done)
+            search = sized(shortest_cycle, done)  # Once the job proves large, it is compiled.
             vertex, work = search(subgraph.arrays, pattern, edge, length_max, tree)
             done += work
             if vertex >= 0:

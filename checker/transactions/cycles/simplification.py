@@ -81,7 +81,7 @@ def _shortcut(cycle: Cycle, columns: TxnColumns) -> Cycle | None:
     size = len(cycle.steps)
     rows = [step.src for step in cycle.steps]
     process, invoked, completed = (
-        each[rows].tolist() for each in (columns.process, columns.invoked, columns.completed)
+        column[rows].tolist() for column in (columns.process, columns.invoked, columns.completed)
     )
     ruled_out = frozenset(ruled_out_by([cycle.name]))
 

@@ -45,7 +45,7 @@ def with_client_orders(inferred: Inferred) -> Graph:
     src = [earlier, ended, point_before[has_point], points[:-1]]
     dst = [later, point_before[next_begun], txns[has_point], points[1:]]
     kinds = np.array([PROCESS, REALTIME, AUXILIARY, AUXILIARY], dtype=np.uint8)
-    kind = np.repeat(kinds, [len(each) for each in src])
+    kind = np.repeat(kinds, [len(sources) for sources in src])
     return replace(graph, node_count=graph.node_count + len(points)).with_edges(
         np.concatenate(src, dtype=np.int32),
         np.concatenate(dst, dtype=np.int32),

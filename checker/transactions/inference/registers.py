@@ -352,15 +352,19 @@ def _by_real_time(inferred: Inferred) -> Iterator[tuple[int, int]]:
     for access in _key_accesses(inferred):
         began = invoked[access.txn]
         running = waiting.setdefault(access.key, [])
-        done = [each for each in running if completed[each.txn] < began]
+        done = [earlier for earlier in running if completed[earlier.txn] < began]
         if done:
             # A transaction that ended before one of ``done`` began is covered by transitivity.
-            newest = max(invoked[each.txn] for each in done)
+            newest = max(invoked[earlier.txn] for earlier in done)
             kept = frontier.get(access.key, [])
-            frontier[access.key] = [each for each in kept + done if completed[each.txn] >= newest]
-            waiting[access.key] = [each for each in running if completed[each.txn] >= began]
+            frontier[access.key] = [
+                earlier for earlier in kept + done if completed[earlier.txn] >= newest
+            ]
+            waiting[access.key] = [
+                earlier for earlier in running if completed[earlier.txn] >= began
+            ]
 
-        for slot in dict.fromkeys(each.last for each in frontier.get(access.key, ())):
+        for slot in dict.fromkeys(earlier.last for earlier in frontier.get(access.key, ())):
             if slot != access.first:
                 yield slot, access.first
         if completed[access.txn] != FOREVER:
@@ -384,7 +388,7 @@ def _interleaved_pairs(inferred: Inferred, slots: Int32s, later: Int32s) -> _Ver
     slots, later = slots[~circular], later[~circular]
 
     # Keep those whose two transactions also occur in the opposite order, first on any key.
-    one, other = (writes.txn_of[writer[each]].astype(np.int64) for each in (slots, later))
+    one, other = (writes.txn_of[writer[side]].astype(np.int64) for side in (slots, later))
     mutual = np.isin(one << 32 | other, other << 32 | one) & (writer[slots] >= 0)
     slots, later = slots[mutual], later[mutual]
 

@@ -225,7 +225,7 @@ class CaseSearch:
             requested=(),
             deadline=self._budget.deadline,
         )
-        found = [each.steps for each in cycles.found if self._model in ruled_out_by([each.name])]
+        found = [cycle.steps for cycle in cycles.found if self._model in ruled_out_by([cycle.name])]
         if not found and self._model in ruled_out_by(cycles.undecided):
             raise TimeoutError
         cycle = min(found, key=len, default=None)

@@ -60,7 +60,7 @@ class CdclSolver:
             literal = self._trail[self._propagated]
             self._propagated += 1
             if incompatible := assert_literal(literal):
-                return [each ^ 1 for each in incompatible]
+                return [literal ^ 1 for literal in incompatible]
             if conflict := self._propagate_watches(literal ^ 1):
                 return conflict
         return []
@@ -71,7 +71,7 @@ class CdclSolver:
         Return False if the conflict rests on no decision, so that there is no solution.
         """
         self.conflicts += 1
-        level = max((self._level[each ^ 1] for each in conflict), default=0)
+        level = max((self._level[literal ^ 1] for literal in conflict), default=0)
         if not level:
             return False
 
@@ -130,7 +130,7 @@ class CdclSolver:
         latest: set[int] = set()
         earlier: set[int] = set()
         backwards = reversed(self._trail)
-        causes = [each ^ 1 for each in conflict]
+        causes = [literal ^ 1 for literal in conflict]
         while True:
             for cause in causes:
                 level = self._level[cause]
@@ -139,9 +139,9 @@ class CdclSolver:
                 elif level > 0:  # What holds without any decision is left out of the clause.
                     earlier.add(cause)
 
-            last = next(each for each in backwards if each in latest)
+            last = next(literal for literal in backwards if literal in latest)
             latest.remove(last)
             if not latest:
-                by_level = sorted(earlier, key=lambda each: (-self._level[each], each))
-                return [each ^ 1 for each in (last, *by_level)]
-            causes = [each ^ 1 for each in self._reason[last] if each != last]
+                by_level = sorted(earlier, key=lambda literal: (-self._level[literal], literal))
+                return [literal ^ 1 for literal in (last, *by_level)]
+            causes = [literal ^ 1 for literal in self._reason[last] if literal != last]

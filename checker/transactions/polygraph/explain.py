@@ -172,7 +172,7 @@ class ProofBuilder:
         for m in np.flatnonzero(final & (self._inferred.committed[writes.txn_of] == 1)):
             key, version = int(columns.key[m]), int(columns.argument[m])
             entry[key, version] = _Write(key, version, int(writes.txn_of[m]))
-        self._readers = {each: [] for each in entry.values()}
+        self._readers = {write: [] for write in entry.values()}
 
         # A read of a value that was written twice does not show which write it saw.
         for repeated in np.flatnonzero(writes.repeated):
@@ -242,7 +242,7 @@ class ProofBuilder:
         if not found:
             return None
 
-        reader, closing, path = min(found, key=lambda each: len(each[2]))
+        reader, closing, path = min(found, key=lambda candidate: len(candidate[2]))
         return _Refutation(
             path=tuple(edge for edge in path if edge.why),
             reader=reader,
@@ -341,7 +341,7 @@ class ProofBuilder:
                 first, second, refutation, self._why_before(first, second, refutation)
             )
 
-        reasons = (*(each.refutation for each in conclusions), one, other)
+        reasons = (*(conclusion.refutation for conclusion in conclusions), one, other)
         self.alternatives = tuple(reason.cycle for reason in (one, other) if reason.cycle)
         steps = (step for reason in reasons for step in reason.cycle)
         self.keys = frozenset(step.key for step in steps) | {pair[0].key}

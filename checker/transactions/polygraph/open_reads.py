@@ -121,7 +121,7 @@ class OpenReadSolver:
             return found
         writes = self._steps[self._last_writes(found)]
         seen = dict(zip(self._choices.tolist(), writes.tolist(), strict=True))
-        return {i: seen.get(i, each[0]) for i, each in enumerate(self._ambiguity.choices)}
+        return {i: seen.get(i, writers[0]) for i, writers in enumerate(self._ambiguity.choices)}
 
     def maybe_idle(self) -> list[int]:
         """Return the choices of the blind deletes for which it can matter that they were idle.

@@ -205,5 +205,9 @@ class _OrderTheory:
         replacer = accesses.writer.item(newer)
         return [
             (commit(accesses.writer.item(older)), begin(replacer)),
-            *((begin(each), commit(replacer)) for each in readers.tolist() if each != replacer),
+            *(
+                (begin(reader), commit(replacer))
+                for reader in readers.tolist()
+                if reader != replacer
+            ),
         ]

@@ -100,10 +100,10 @@ def update_failures(
     with suppress(BadInput):  # Read it again, since another campaign may have written to it.
         failures = {failure.key: failure for failure in read_failures(file)}
 
-    for one in retried:
-        if one.recurrence is not Recurrence.UNDECIDED:
-            misses = 0 if one.recurrence is Recurrence.CAME_BACK else one.failure.misses + 1
-            failures[one.failure.key] = replace(one.failure, misses=misses)
+    for retry in retried:
+        if retry.recurrence is not Recurrence.UNDECIDED:
+            misses = 0 if retry.recurrence is Recurrence.CAME_BACK else retry.failure.misses + 1
+            failures[retry.failure.key] = replace(retry.failure, misses=misses)
     failures |= {failure.key: failure for failure in new}
 
     kept = [failure for failure in failures.values() if failure.misses < MISSES_MAX]

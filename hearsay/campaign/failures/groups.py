@@ -46,7 +46,7 @@ class Group:
     @property
     def rerun_failures(self) -> int:
         """Return how many of the repeated runs failed in the same way."""
-        return sum(self.signature in one.found for one in self.reruns)
+        return sum(self.signature in rerun.found for rerun in self.reruns)
 
 
 def group_findings(results: CampaignResults) -> list[Group]:
@@ -93,7 +93,7 @@ def pending_reruns(
     """
     chosen: list[tuple[TaskResult, int]] = []
     for group in groups:
-        completed = {(one.task, one.attempt) for one in group.reruns}
+        completed = {(rerun.task, rerun.attempt) for rerun in group.reruns}
         if not group.is_violation or len(completed) >= reruns:
             continue
 

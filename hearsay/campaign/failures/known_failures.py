@@ -173,7 +173,9 @@ def without_signatures(
     for name, verdict in verdicts.items():
         if isinstance(verdict, Invalid):
             new = tuple(
-                one for one in verdict.anomalies if str(signature_of(name, one)) not in signatures
+                anomaly
+                for anomaly in verdict.anomalies
+                if str(signature_of(name, anomaly)) not in signatures
             )
             if new == verdict.anomalies:
                 remaining[name] = verdict

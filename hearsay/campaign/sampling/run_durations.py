@@ -39,7 +39,9 @@ def durations_for(
 
     options, limit_s = task.options, stall_max_s(task.system())
     measured_s = [
-        _failover_s([each for each in attempts if failure_mode(each.kind) == mode], limit_s)
+        _failover_s(
+            [attempt for attempt in attempts if failure_mode(attempt.kind) == mode], limit_s
+        )
         for mode in modes
     ]
     is_known = None not in measured_s

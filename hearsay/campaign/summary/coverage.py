@@ -88,7 +88,9 @@ def _coverage(
         not_reached=not_reached,
         not_injected=tuple(kind for kind in missing if kind not in useless),
         left_out=_left_out(all_choices, values),
-        forbidden=tuple(dict.fromkeys(kind for one in all_choices for kind in one.forbidden)),
+        forbidden=tuple(
+            dict.fromkeys(kind for choices in all_choices for kind in choices.forbidden)
+        ),
         inapplicable=_families_by_reason(useless),
         dropped={"=".join(value): reason for value, reason in dropped.items()},
     )
@@ -134,7 +136,9 @@ def _by_option(values: Iterable[OptionValue]) -> dict[str, tuple[str, ...]]:
 
 
 def _not_injected(all_choices: Iterable[Choices], runs: Sequence[TaskResult]) -> Iterator[str]:
-    journal_names = {kind: names for one in all_choices for kind, names in one.kinds.items()}
+    journal_names = {
+        kind: names for choices in all_choices for kind, names in choices.kinds.items()
+    }
     for kind, names in journal_names.items():
         if not any(_has_injected(result, kind, names) for result in runs):
             yield kind

@@ -103,7 +103,8 @@ def _test_case(
         case.append(_problem(runs, counts))
     elif known:
         message = "; ".join(
-            f"known failure ({wording.describe_known(one)}): {one.reason}" for one in known
+            f"known failure ({wording.describe_known(failure)}): {failure.reason}"
+            for failure in known
         )
         ET.SubElement(case, "skipped", message=printable(message))
     elif not counts["valid"]:

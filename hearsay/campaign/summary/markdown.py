@@ -102,10 +102,10 @@ def _known_section(summary: Summary) -> Iterator[str]:
     if summary.known:
         yield "### Known failures"
         lines = (
-            f"- {_code_span(wording.describe_known(one))},"
-            f" {wording.describe_occurrences(one)}: {_escape(one.reason)}"
-            + (f" (report: {_code_span(f'{one.run}/report.html')})" if one.run else "")
-            for one in summary.known
+            f"- {_code_span(wording.describe_known(failure))},"
+            f" {wording.describe_occurrences(failure)}: {_escape(failure.reason)}"
+            + (f" (report: {_code_span(f'{failure.run}/report.html')})" if failure.run else "")
+            for failure in summary.known
         )
         yield "\n".join(_truncate_section(lines))
 

@@ -319,8 +319,8 @@ _VERDICT_BY_EXIT_CODE: Final = {code: word for word, code in EXIT_CODES.items()}
 
 def _verdict_counts(results: Iterable[TaskResult]) -> dict[str, int]:
     counts = dict.fromkeys(VERDICTS, 0)
-    for one in results:
-        counts[one.verdict] += 1
+    for result in results:
+        counts[result.verdict] += 1
     return counts
 
 

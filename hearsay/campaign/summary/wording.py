@@ -214,7 +214,9 @@ def detail_rows(summary: Summary) -> dict[str, str]:
 
 def _invariants(summary: Summary) -> str:
     checked = ", ".join(summary.invariants)
-    others = ", ".join(sorted({each.kind for each in Invariant} - set(summary.invariants)))
+    others = ", ".join(
+        sorted({invariant.kind for invariant in Invariant} - set(summary.invariants))
+    )
     return f"{checked}; not checked: {others}" if checked and others else checked
 
 

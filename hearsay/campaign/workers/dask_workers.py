@@ -100,7 +100,7 @@ class DaskWorkers:
         while in_flight:
             with suppress(TimeoutError):
                 wait(list(in_flight), timeout=_POLL_INTERVAL_S, return_when="FIRST_COMPLETED")
-            for future in [one for one in in_flight if one.done()]:
+            for future in [future for future in in_flight if future.done()]:
                 job = in_flight.pop(future)
                 yield job, self._result_of(job, future)
             self._submit(waiting, in_flight)

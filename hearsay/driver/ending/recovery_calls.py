@@ -138,9 +138,13 @@ class RecoveryCalls:
             return self._next_call_at.get(processes.node_index(process), default)
 
         now = self._state.now
-        ready = [each for each in processes.free if due_at(each, self._first_call_at) <= now]
+        ready = [
+            process for process in processes.free if due_at(process, self._first_call_at) <= now
+        ]
         # The same workers come first each time, so that few connections are needed, and stay warm.
-        return sorted(ready, key=lambda each: (due_at(each, default=0), processes.worker_of(each)))
+        return sorted(
+            ready, key=lambda process: (due_at(process, default=0), processes.worker_of(process))
+        )
 
     @property
     def _halfway(self) -> Nanos:

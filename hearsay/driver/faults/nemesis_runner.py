@@ -214,9 +214,9 @@ class NemesisRunner:
         except TimeoutError as error:
             return f"healing failed: {_format_error(error)}"
         except ExceptionGroup as group:
-            for each in group.exceptions:
-                if _is_fatal(each):
-                    raise each from each.__cause__
+            for failure in group.exceptions:
+                if _is_fatal(failure):
+                    raise failure from failure.__cause__
             return f"healing failed: {'; '.join(map(_format_error, group.exceptions))}"
 
 

@@ -102,7 +102,7 @@ class SimulatedDisk:
 
     def lift(self, condition: DiskCondition) -> int:
         """Undo one ``impose``, if any; return how many operations were slowed or failed since."""
-        imposed = next((each for each in self._conditions if each[0] == condition), None)
+        imposed = next((entry for entry in self._conditions if entry[0] == condition), None)
         if imposed is None:
             return 0
         self._conditions.remove(imposed)

@@ -82,7 +82,9 @@ def mount(source: str, target: str, fstype: str = "", flags: int = 0) -> None:
 
 def call_libc(function: str, *arguments: int | bytes) -> int:
     """Call a function of the C library; raise ``OSError`` if it returns a negative number."""
-    c_arguments = (ctypes.c_long(one) if isinstance(one, int) else one for one in arguments)
+    c_arguments = (
+        ctypes.c_long(argument) if isinstance(argument, int) else argument for argument in arguments
+    )
     result: int = _LIBC[function](*c_arguments)
     if result < 0:
         raise OSError(ctypes.get_errno(), os.strerror(ctypes.get_errno()))

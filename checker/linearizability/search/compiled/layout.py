@@ -238,7 +238,7 @@ def _assemble(
     expiring = np.flatnonzero(expiry != _NEVER)
     times = (invoked_at, returned_at[answered], expiry[expiring])
     order = np.argsort(np.concatenate(times), kind="stable")
-    event_type = np.repeat([INVOKE, RETURN, EXPIRE], [each.size for each in times])[order]
+    event_type = np.repeat([INVOKE, RETURN, EXPIRE], [array.size for array in times])[order]
     event_op = np.concatenate((np.arange(after.size), answered, lane[expiring]))[order]
 
     # Only a register has the tables for rules 6 and 7 of ``breadth_first.py``.
