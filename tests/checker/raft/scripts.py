@@ -4,10 +4,13 @@ from __future__ import annotations
 
 from collections.abc import Iterable
 
+import msgspec
+
 from hearsay.checker.interface.base import Budget
+from hearsay.checker.raft.complete_traces.monitor import RaftMonitor
 from hearsay.checker.raft.invariants import check_traces
 from hearsay.checker.raft.log_digest import EMPTY_DIGEST, chain_digest
-from hearsay.checker.verdicts.verdict import Anomaly, Invalid, Verdict
+from hearsay.checker.verdicts.verdict import Anomaly, Inconclusive, Invalid, Verdict
 from hearsay.histories.cluster.trace import (
     Answered,
     Appended,
@@ -18,6 +21,7 @@ from hearsay.histories.cluster.trace import (
     NodeEvent,
     Persisted,
     PositionSent,
+    ReadServed,
     RoleChanged,
     SnapshotInstalled,
     SnapshotTaken,
@@ -256,6 +260,9 @@ class Script:
             Answered(at=self.now(), index=index, term=term, client=client, sequence=sequence)
         )
 
+    def read(self, applied: int) -> None:
+        self.events.append(ReadServed(at=self.now(), index=applied, leader_term=self.term))
+
     def change(self, *voters: str, digest: int | None = None) -> None:
         """Append an entry that makes ``voters`` the voting members."""
         self.append(self.term, digest)
@@ -267,6 +274,10 @@ class Script:
 
     def stop(self) -> None:
         self.events.append(Stopped(at=self.now(), reason="told to"))
+
+    def alter(self, **fields: object) -> None:
+        """Change some fields of the last event."""
+        self.events[-1] = msgspec.structs.replace(self.events[-1], **fields)
 
 
 def cluster(size: int = 3) -> tuple[Script, ...]:
@@ -318,7 +329,23 @@ def healthy() -> tuple[Script, Script, Script]:
 
 
 def run_check(*nodes: Script) -> Verdict:
-    return check_traces({node.name: node.events for node in nodes}, budget=Budget())
+    """Return the verdict, and assert that the order between the nodes does not change it."""
+    verdict = check_traces({node.name: node.events for node in nodes}, budget=Budget())
+    if not isinstance(verdict, Inconclusive):
+        for order in (nodes, nodes[::-1]):
+            monitor = RaftMonitor()
+            for node in order:
+                for event in node.events:
+                    monitor.feed(node.name, event)
+            assert kinds(monitor.finish()) == kinds(verdict)
+    return verdict
+
+
+def explanations(*nodes: Script) -> list[str]:
+    """Return the explanation of each anomaly; the verdict must not be inconclusive."""
+    verdict = run_check(*nodes)
+    assert not isinstance(verdict, Inconclusive), verdict
+    return [each.explanation for each in verdict.anomalies] if isinstance(verdict, Invalid) else []
 
 
 def kinds(verdict: Verdict) -> set[str]:

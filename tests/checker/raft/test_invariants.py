@@ -110,6 +110,14 @@ def test_a_digest_that_cannot_be_is_named_with_its_line() -> None:
     assert "-5" in verdict.detail
 
 
+def test_a_violation_before_a_malformed_event_still_counts() -> None:
+    n0, n1, n2 = healthy()
+    n0.commit_to(2)
+    n0.append(1, -5)
+    verdict = check_traces({node.name: node.events for node in (n0, n1, n2)}, budget=Budget())
+    assert kinds(verdict) == {"commit points never go back"}
+
+
 def test_repeated_violations_are_one_anomaly_with_a_count() -> None:
     n0, n1, n2 = healthy()
     for _ in range(4):

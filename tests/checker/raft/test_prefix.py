@@ -27,7 +27,9 @@ def test_equal_logs_are_the_same_object() -> None:
     other, again = extend(root, 1, 5, HERE)
     assert one is other
     assert (new, again) == (True, False)
-    assert extend(root, 1, 6, HERE)[0] is not one
+    rivals = [extend(root, term, digest, HERE)[0] for term in (1, 2) for digest in (6, 7)]
+    assert len({one, *rivals}) == 5
+    assert extend(root, 2, 7, HERE) == (rivals[-1], False)
 
 
 def test_queries_about_prefixes_agree_with_walking_the_parents() -> None:

@@ -1,8 +1,26 @@
 from __future__ import annotations
 
-from hearsay.checker.raft.timeline import Boot, Leadership, Point, ProcessExit, cluster_timeline
-from hearsay.histories.cluster.trace import SourceChosen, Stopped
-from tests.checker.raft.scripts import healthy
+import pytest
+
+from hearsay.checker.raft.timeline import (
+    Boot,
+    Leadership,
+    Point,
+    ProcessExit,
+    cluster_timeline,
+    value_at,
+)
+from hearsay.histories.cluster.trace import (
+    Appended,
+    NodeEvent,
+    Persisted,
+    RoleChanged,
+    SourceChosen,
+    Stopped,
+    TermAdopted,
+    Voted,
+)
+from tests.checker.raft.scripts import booted, healthy
 
 
 def test_a_leadership_lasts_from_election_to_stepping_down() -> None:
@@ -87,3 +105,34 @@ def test_roles_logs_and_sources_are_steps() -> None:
     assert [point.value for point in timeline.roles["n1"]] == ["follower"]
     assert [point.value for point in timeline.logs["n1"]][-1] == (3, 1)
     assert [point.value for point in timeline.sources["n1"]] == ["n0", "n2"]
+
+
+@pytest.mark.parametrize(
+    ("event", "term", "last", "led_until"),
+    [
+        (TermAdopted(at=2, term=2), 2, (4, 1), 2),
+        (RoleChanged(at=2, role="follower", term=2), 2, (4, 1), 2),
+        (Stopped(at=2, reason=""), 1, (4, 1), 2),
+        (Voted(at=2, term=2, candidate="n1"), 2, (4, 1), 3),
+        (Persisted(at=2, term=2, vote=None, last_term=1, last_index=3), 2, (3, 1), 3),
+        (Appended(2, 5, 1, 0), 1, (5, 1), 3),
+    ],
+)
+def test_each_event_changes_what_it_tells_of(
+    event: NodeEvent, term: int, last: tuple[int, int], led_until: int
+) -> None:
+    leads: list[NodeEvent] = [
+        booted(term=1, index=4, last_term=1),
+        RoleChanged(at=1, role="leader", term=1),
+    ]
+    timeline = cluster_timeline(
+        {"n0": [*leads, event, SourceChosen(at=3, source="n1")]}, points_max=None
+    )
+    assert [value_at(timeline.terms["n0"], at, 0) for at in (-1, 1, 2)] == [0, 1, term]
+    assert timeline.logs["n0"][-1].value == last
+    assert [led.until_ns for led in timeline.leaderships] == [led_until]
+
+
+def test_a_node_that_has_stopped_does_not_end_again_when_it_restarts() -> None:
+    timeline = cluster_timeline({"n0": [booted(), Stopped(at=1, reason="told to"), booted(at=2)]})
+    assert timeline.ends == (ProcessExit(node="n0", at=1, reason="told to"),)

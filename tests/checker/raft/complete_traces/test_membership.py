@@ -2,8 +2,19 @@
 
 from __future__ import annotations
 
+import pytest
+
 from hearsay.checker.verdicts.verdict import Valid
-from tests.checker.raft.scripts import Script, cluster, found, kinds, replicate, run_check, settle
+from tests.checker.raft.scripts import (
+    Script,
+    cluster,
+    explanations,
+    found,
+    kinds,
+    replicate,
+    run_check,
+    settle,
+)
 
 FOUR = ("n0", "n1", "n2", "n3")
 WITHOUT_N3 = ("n0", "n1", "n2")
@@ -202,3 +213,67 @@ def test_a_change_that_is_truncated_was_none() -> None:
     n0.commit_to(4, leads=True)
     n0.change("n0", "n1", "n2")
     assert isinstance(run_check(n0, n1, n2, n3), Valid)
+
+
+def test_a_restart_must_take_the_voters_of_the_last_change_in_its_log() -> None:
+    n0, n1, n2, n3 = without_n3()
+    n0.change("n0", "n1", digest=CHANGE)
+    follow(n0, n1)
+    n1.boot()
+    assert explanations(n0, n1, n2, n3) == []
+    n1.alter(members=WITHOUT_N3)
+    assert explanations(n0, n1, n2, n3) == [
+        "n1 assumed that the voters were n0, n1, n2, but its log names n0, n1"
+    ]
+
+
+@pytest.mark.parametrize("step", ["leads", "commits"])
+def test_a_leader_must_use_the_voters_of_its_log(step: str) -> None:
+    n0, n1, n2, n3 = without_n3()
+    if step == "leads":
+        n3.copy(n0)
+        n3.lead(2, n1, n2)
+    else:
+        n0.take_voters(0, *FOUR)
+        n0.commit_to(3, leads=True)
+    (explanation,) = explanations(n0, n1, n2, n3)
+    assert explanation.endswith("the voters were n0, n1, n2, n3, but its log names n0, n1, n2")
+
+
+def test_a_restarted_leader_remembers_that_its_last_change_is_not_committed() -> None:
+    n0, n1, n2, n3 = four()
+    n0.change(*WITHOUT_N3, digest=CHANGE)
+    n0.persist()
+    n0.boot(commit=2)
+    n0.lead(2, n1)
+    n0.change("n0", "n1")
+    assert explanations(n0, n1, n2, n3) == [
+        "n0, leader of term 2, began to change the membership at entry 4 before the change at"
+        " entry 3 was committed"
+    ]
+
+
+def test_a_snapshot_may_skip_several_changes() -> None:
+    n0, n1, n2, n3 = without_n3()
+    n0.change("n0", "n1", digest=CHANGE)
+    follow(n0, n1)
+    n0.commit_to(4, leads=True)
+    n3.install(n0.log)
+    n3.take_voters(4, "n0", "n1")
+    assert explanations(n0, n1, n2, n3) == []
+
+
+@pytest.mark.parametrize(
+    ("index", "voters", "explanation"),
+    [
+        (3, ("n2", "n1", "n0"), "but n1 lists them in another order: n2, n1, n0"),
+        (4, WITHOUT_N3, "are n0, n1, n2 from entry 4 on, but its log ends at index 3"),
+    ],
+)
+def test_a_change_must_be_an_entry_of_the_log_and_the_same_on_all_nodes(
+    index: int, voters: tuple[str, ...], explanation: str
+) -> None:
+    n0, n1, n2, n3 = without_n3()
+    n1.at = n0.at
+    n1.take_voters(index, *voters)
+    assert explanations(n0, n1, n2, n3)[0].endswith(explanation)

@@ -3,11 +3,13 @@
 from __future__ import annotations
 
 import msgspec
+import pytest
 
 from hearsay.checker.verdicts.verdict import Inconclusive, Valid
 from tests.checker.raft.scripts import (
     Script,
     cluster,
+    explanations,
     found,
     healthy,
     kinds,
@@ -225,3 +227,46 @@ def test_a_vote_that_died_with_its_node_before_anybody_knew_was_never_given() ->
     n1.wiped()
     n1.grant(2, "n2")
     assert isinstance(run_check(n0, n1, n2), Valid)
+
+
+@pytest.mark.parametrize("field", ["term", "log_digest"])
+def test_a_snapshot_must_name_the_log_that_it_covers(field: str) -> None:
+    n0, n1, n2 = far_behind()
+    n2.install(n0.log)
+    n2.alter(**{field: 2})
+    anomaly = found(run_check(n0, n1, n2), SNAPSHOT)
+    assert anomaly.explanation.endswith("no node ever had the log that it covers")
+    assert anomaly.details[0].endswith(f"(line {len(n2.events)} of its trace)")
+
+    n0.take_snapshot()
+    n0.alter(**{field: 2})
+    assert found(run_check(n0, n1, n2), SNAPSHOT).explanation.endswith("does not match its log")
+
+
+def test_a_node_may_restart_only_from_a_snapshot_that_it_took_or_installed() -> None:
+    n0, n1, n2 = far_behind()
+    n2.install(n0.log)
+    n2.persist()
+    n2.boot()
+    assert explanations(n0, n1, n2) == []
+    n1.snapshot = (1, 77)
+    n1.boot()
+    n2.boot()
+    n2.alter(snapshot_index=1)
+    assert explanations(n0, n1, n2) == [
+        "n2 restarted from a snapshot at index 1, which it had neither taken nor installed",
+        "n2 and n1 had different snapshots of the same log up to index 1 of term 1",
+    ]
+
+
+def test_a_snapshot_must_not_replace_an_entry_that_the_node_took_for_committed() -> None:
+    n0, n1, n2 = healthy()
+    n0.append(1)
+    n0.commit_to(4)
+    new_leader(n1, n2, 2)
+    settle(n1, n2)
+    n0.adopt(2)
+    n0.install(n1.log)
+    assert found(run_check(n0, n1, n2), "committed entries are never truncated").explanation == (
+        "n0 installed a snapshot that replaces its entry 4 of term 1, which it knew to be committed"
+    )

@@ -2,22 +2,28 @@
 
 from __future__ import annotations
 
+import json
 import random
+import re
 from collections.abc import Mapping, Sequence
 from functools import partial
 from itertools import combinations
-from typing import Final
+from pathlib import Path
+from typing import Any, Final
 
 import msgspec
 import pytest
 
-from hearsay.checker.raft.invariants import check_invariants
+from hearsay.checker.raft.invariants import EVENTS_PER_DEADLINE_CHECK, check_invariants
 from hearsay.checker.raft.partial_traces.partial_traces import record_partial_traces
-from hearsay.checker.verdicts.verdict import Invalid, Valid, Verdict
+from hearsay.checker.verdicts.causes import Cause
+from hearsay.checker.verdicts.verdict import Inconclusive, Invalid, Valid, Verdict
 from hearsay.histories.cluster.partial_trace import EVENT_TYPES, PartialEvent, required_fields
 from hearsay.histories.cluster.trace import NodeEvent
-from tests.checker.raft.scripts import kinds
+from tests.checker.raft.reports import describe
+from tests.checker.raft.scripts import found, kinds
 from tests.checker.verdicts.verdicts import valid
+from tests.golden_files import GoldenFiles
 from tests.system_under_test.gossip_raft.campaign import COMPACTING, Campaign
 
 WORDS: Final = {
@@ -34,6 +40,7 @@ WORDS: Final = {
     "truncate": ("truncated", "from_index"),
     "commit": ("committed", "index", "term", "leader_term"),
     "apply": ("applied", "index", "digest", "result_digest"),
+    "answer": ("answered", "index", "term"),
     "compact": ("snapshot_taken", "index", "term"),
     "install": ("snapshot_installed", "index", "term"),
 }
@@ -42,31 +49,52 @@ WORDS: Final = {
 def step_of(node: str, line: int, text: str) -> PartialEvent:
     """Read "append 3 1 a" as ``WORDS`` says, and "leader 2" as a role and a term.
 
-    "-" is a vote for nobody, "n0+n1" a list, and "@7" at the end the time.
+    "-" is a vote for nobody, "n0+n1" a list, and "@7" at the end the time.  Any other field
+    is given by its name, with a value in JSON: "recovering=true".
     """
     text, _, at = text.partition("@")
+    named = {name: json.loads(value) for name, value in re.findall(r"(\w+)=(\S+)", text)}
     word, *values = (
         int(word) if word.isdigit() else word.split("+") if "+" in word else word.strip("-")
         for word in text.split()
+        if "=" not in word
     )
     kind, *names = WORDS.get(str(word), ("role_changed", "term"))
     fields = {name: value for name, value in zip(names, values, strict=False) if value != "None"}
     fields |= {} if str(word) in WORDS else {"role": word}
     fields |= {"at": int(at)} if at else {}
-    return msgspec.convert({"node": node, "line": line, "type": kind, **fields}, PartialEvent)
+    return msgspec.convert(
+        {"node": node, "line": line, "type": kind, **fields, **named}, PartialEvent
+    )
 
 
-def run_check(
-    *scripts: str, forgetful: Sequence[str] = (), on_one_clock: Sequence[str] | None = None
-) -> Verdict | None:
+def run_check(*scripts: str, **options: Any) -> Verdict | None:
     traces = {
         f"n{number}": [step_of(f"n{number}", *each) for each in enumerate(script.split(","), 1)]
         for number, script in enumerate(scripts)
     }
-    clocks = traces if on_one_clock is None else on_one_clock
-    return check_invariants(
-        [partial(record_partial_traces, traces, damaged=forgetful, on_one_clock=clocks)]
-    )
+    options.setdefault("on_one_clock", traces)
+    return check_invariants([partial(record_partial_traces, traces, **options)])
+
+
+def test_examples(golden: GoldenFiles) -> None:
+    """The head of ``examples.txt`` explains its format."""
+    path = Path(__file__).with_name("examples.txt")
+    printed, wrong = [], []
+    for line in path.read_text().splitlines():
+        if line.startswith(">"):
+            continue
+        printed.append(line)
+        if line and not line.startswith("#"):
+            expected, scripts = line.split(": ")
+            verdict = run_check(*scripts.split(";"))
+            if (", ".join(sorted(kinds(verdict or valid()))) or "legal") != expected:
+                wrong.append((line, verdict))
+            printed += [f"> {told}" for told in describe(verdict)]
+
+    assert not wrong
+    short = re.sub(r"(n\d): .*? \(line (\d+) of its trace\)", r"\1:\2", "\n".join(printed))
+    golden.check(path, short.replace("\n>     blames", "; blames") + "\n")
 
 
 BOOTSTRAP: Final = "follower 1, append 1 1 a, append 2 1 b, commit 2, apply 1 a, apply 2 b"
@@ -328,8 +356,39 @@ def test_no_rule_blames_what_may_be_right(name: str) -> None:
 
 
 def test_a_node_whose_disk_was_damaged_may_forget_its_term() -> None:
-    assert isinstance(run_check("leader 3, boot 0, leader 1", forgetful=["n0"]), Valid)
-    assert isinstance(run_check("leader 3, boot 0", forgetful=["n1"]), Invalid)
+    assert isinstance(run_check("leader 3, boot 0, leader 1", damaged=["n0"]), Valid)
+    assert isinstance(run_check("leader 3, boot 0", damaged=["n1"]), Invalid)
+
+
+def test_a_node_is_known_not_to_have_restarted_only_if_restarts_are_recorded() -> None:
+    assert run_check("commit 5, commit 4") is None
+    assert isinstance(run_check("commit 5, commit 4", records_restarts=True), Invalid)
+
+
+def test_votes_are_not_counted_if_the_voters_may_have_changed_without_an_event() -> None:
+    scripts = (f"{TRIO}, leader 2", "tell 1 n0", "tell 1 n0")
+    assert isinstance(run_check(*scripts), Invalid)
+    assert isinstance(run_check(*scripts, is_reconfigured=True), Valid)
+
+
+def test_a_long_check_stops_at_its_deadline() -> None:
+    def check(count: int, *, is_late: bool) -> Verdict | None:
+        traces = {"n0": [step_of("n0", 1, "read 0 1")] * count}
+        return check_invariants([partial(record_partial_traces, traces, deadline=lambda: is_late)])
+
+    count = EVENTS_PER_DEADLINE_CHECK
+    assert check(count, is_late=True) == Inconclusive(Cause.TIME_LIMIT, f"after {count:,} events")
+    assert check(count, is_late=False) is None
+    assert check(1, is_late=True) is None
+
+
+def test_a_proof_quotes_the_events_with_their_times_and_lines() -> None:
+    verdict = run_check("append 1 1 a @1500000, commit 1, truncate 1 @2000000")
+    assert found(verdict or valid(), "committed entries are never truncated").details == (
+        "n0 at 0.001500 s: appended index 1, term 1, digest 'a' (line 1 of its trace);"
+        " then n0: committed index 1 (line 2 of its trace)",
+        "n0 at 0.002000 s: truncated from_index 1 (line 3 of its trace)",
+    )
 
 
 @pytest.mark.parametrize("exempt", ["n0", "n1"])

@@ -9,6 +9,7 @@ from hearsay.histories.cluster.event import Note
 from hearsay.histories.cluster.poll import DisorderedLogPoll, LogEntry
 from hearsay.report.log_diff import log_diff_lines
 from tests.checker.raft.polls.test_polls import Polls
+from tests.checker.raft.reports import describe
 
 WHOLE = "1/1 2/1 3/1 4/1 5/1"
 
@@ -39,8 +40,38 @@ def test_a_disordered_log_is_shown_beside_a_good_one(
     assert f"entry {shown}:" in marked
 
 
+def test_a_disordered_log_is_compared_with_the_log_that_has_most_of_its_entries() -> None:
+    polls = disordered(2, 3, 3).show("n2", log="1/1 2/1")
+    assert list(describe(polls.verdict())) == [
+        "n1 had that in its log",
+        "    blames n1; n0 at 0.100 s: had the entries 2 3 in a row"
+        " | n1 at 0.800 s: had the entries 2 3 3 in a row",
+        "    n0: [2/1 3/1 4/1 5/1] and n1: [2/1 3/1 4/1] differ at 4",
+    ]
+
+
+def test_a_disordered_log_is_reported_even_if_no_other_has_its_entries() -> None:
+    assert list(describe(disordered(8, 8).verdict())) == [
+        "n1 had that in its log",
+        "    blames n1; n1 at 0.800 s: had the entries 8 8 in a row",
+    ]
+
+
+def test_the_first_gap_that_nothing_explains_is_reported() -> None:
+    polls = Polls().show("n0", log="1/1 5/1 6/1 7/1 8/1 9/1 10/1", times=1)
+    polls.show("n1", log="1/1 5/1 6/1 9/1", times=1).show("n1", log="1/1 5/1 6/1", times=1)
+    polls.show("n2", log="1/1 3/1 5/1 6/1 8/1 9/1", times=2)
+    assert list(describe(polls.verdict()))[:2] == [
+        "n0 and n2 both had an entry 8, but n2 lacked entry 7 before it",
+        "    blames n2; n0 at 0.100 s: had the entries 6 7 8 in a row"
+        " | n2 at 0.500 s: had the entries 6 8 in a row",
+    ]
+
+
 def test_the_nodes_are_not_blamed_once_the_method_is() -> None:
     polls = disordered(2, 1)
+    polls.events.append(Note(time=polls.now, text="the end"))
+    assert polls.broken()
     polls.events.append(Note(time=polls.now, text="log() is wrong", topic="user-error"))
     assert not polls.broken()
 
@@ -54,6 +85,9 @@ def test_the_nodes_are_not_blamed_once_the_method_is() -> None:
         pytest.param([WHOLE, "4/1 5/1"], ["1/1 4/1"] * 2, False, id="a snapshot"),
         pytest.param([WHOLE] * 3, ["1/1 4/1", "1/1 4/1", "1/1"], False, id="a stalled batch"),
         pytest.param([WHOLE] * 3, [WHOLE, *["1/1 4/1 5/1"] * 2], False, id="its own compaction"),
+        pytest.param([WHOLE] * 3, ["1/1 4/1", "1/1 2/1 3/1", "1/1 2/1 3/1"], False, id="filled"),
+        pytest.param(["1/1 2/1 3/1"] * 2, ["1/1 4/1"] * 2, False, id="no other log has its end"),
+        pytest.param(["", WHOLE], ["1/1 4/1"] * 2, True, id="an empty log is not compacted"),
         pytest.param(["1/1 4/1"] * 2, ["1/1 4/1"] * 2, False, id="indexes that leap"),
     ],
 )

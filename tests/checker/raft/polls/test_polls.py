@@ -556,6 +556,7 @@ def test_statuses_that_look_wrong_at_the_end_are_in_doubt_until_they_are_right(n
         ("follower", "1/1", 2, True),
         ("leader", "1/1", 1, True),
         ("follower", "1/1", 1, False),
+        ("follower", "3/1", 2, False),
         ("follower", "1/1 2/2", 1, False),
     ],
 )
