@@ -73,5 +73,7 @@ def test_if_some_nodes_serve_the_others_may_be_standbys() -> None:
 
 @pytest.mark.parametrize("outcome", [Ok(), Indeterminate("no answer", code=Code.TIMED_OUT)])
 def test_calls_that_were_late_may_only_need_more_time(outcome: Outcome) -> None:
-    anomaly = failed_recovery_anomaly(WRITES_FAIL, failed_call(0, "n0", outcome))
+    anomaly = failed_recovery_anomaly(
+        WRITES_FAIL, [*failed_call(0, "n0", outcome), *failed_call(1, "n1")]
+    )
     assert anomaly.details[-1].endswith("give each more time with --timeout")

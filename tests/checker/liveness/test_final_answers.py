@@ -35,3 +35,9 @@ def test_a_node_that_got_no_final_call_is_not_accused() -> None:
     verdict = FinalAnswersChecker().check(replace(history, last_reads_from=at(10)), Mock())
     assert isinstance(verdict, Inconclusive)
     assert verdict.detail == "no final read was made at n2"
+
+
+def test_a_call_at_the_very_start_of_the_final_reads_is_one_of_them() -> None:
+    _, history = journal([])
+    history = replace(history, ops=history.ops[:1], last_reads_from=history.ops[0].invoked)
+    assert isinstance(FinalAnswersChecker().check(history, Mock()), Valid)

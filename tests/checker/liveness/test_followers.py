@@ -25,6 +25,7 @@ SHUNNED = fault("partition:shun", "n2", cuts="02 20")
         pytest.param(SHUNNED, 3, 7.1, Invalid, id="late"),
         pytest.param(SHUNNED, 1, 5.9, Valid, id="the time counts from the fault"),
         pytest.param(SHUNNED, 1, 6.1, Invalid, id="behind from the start"),
+        pytest.param(SHUNNED, 7.5, 20, Invalid, id="the time is up just before the fault ends"),
         pytest.param(SHUNNED, 8, 20, Valid, id="the fault ends first"),
         pytest.param(fault("partition:halves", "n2", cuts="02 12"), 3, 13, Valid, id="cut off"),
         pytest.param(fault("partition:slow", "n2", cuts="02 12"), 3, 13, Valid, id="slow links"),
@@ -39,6 +40,15 @@ def test_a_follower_stays_current(
     traces = {node: [Committed(at(second), 7, 1, None, "")] for node, second in times_s.items()}
     periods = long_periods(faults, GUARANTEE)
     assert isinstance(check_followers(periods, traces, GUARANTEE), verdict)
+
+
+def test_a_lag_is_dated_from_the_commit_of_the_neighbor() -> None:
+    traces = {"n0": [Committed(at(3), 1, 1, None)], "n1": []}
+    periods = long_periods(fault("kill", "n2", span=(3, 7.5)), GUARANTEE)
+    verdict = check_followers(periods, traces, GUARANTEE)
+    assert isinstance(verdict, Invalid)
+    (anomaly,) = verdict.anomalies
+    assert (anomaly.nodes, anomaly.since, anomaly.at) == (("n1",), at(3), at(7))
 
 
 @pytest.mark.parametrize(

@@ -50,6 +50,7 @@ def test_three_failures_in_a_row_are_invalid(before: list[Event]) -> None:
     assert isinstance(verdict, Invalid)
     (anomaly,) = verdict.anomalies
     assert (anomaly.nodes, anomaly.since, len(anomaly.details)) == (("n0",), 11 * SECOND, 3)
+    assert anomaly.at == 13 * SECOND
 
 
 def test_a_fault_that_begins_while_a_transfer_waits_explains_its_failure() -> None:
@@ -67,6 +68,7 @@ def test_a_transfer_that_may_have_succeeded_ends_the_row_but_proves_nothing() ->
 def test_a_success_ends_the_row() -> None:
     verdict = check_transfers(transfers(False, False, True, False, False), traces())
     assert isinstance(verdict, Valid)
+    assert verdict.observed.used == 1
 
 
 @pytest.mark.parametrize(
@@ -104,3 +106,12 @@ def test_a_transfer_to_two_nodes_at_once_may_fail() -> None:
 
 def test_a_target_without_a_trace_may_have_been_behind() -> None:
     assert check_transfers(transfers(False, False, False), {"n0": traces()["n0"]}) is None
+
+
+@pytest.mark.parametrize(("committed_s", "has_kept_up"), [(1, False), (10.1, True)])
+def test_a_target_may_lack_only_what_was_committed_in_the_last_two_seconds(
+    committed_s: float, *, has_kept_up: bool
+) -> None:
+    commits = {"n0": [Committed(round(committed_s * SECOND), 1, 1, None)], "n1": []}
+    verdict = check_transfers(transfers(False, False, False), commits)
+    assert isinstance(verdict, Invalid) == has_kept_up

@@ -9,6 +9,7 @@ from msgspec.structs import replace
 
 from hearsay.checker.liveness.node_failures import find_node_failures
 from hearsay.checker.verdicts.blame import Blame
+from hearsay.checker.verdicts.severity import Severity
 from hearsay.checker.verdicts.verdict import Anomaly, Inconclusive
 from hearsay.histories.cluster.event import AssertionFailed, Event, NodeDied, Note, Program
 from hearsay.histories.cluster.trace import NodeEvent, Stopped
@@ -30,12 +31,36 @@ def only_anomaly(*events: Event, trace: Sequence[NodeEvent] = ()) -> Anomaly:
     return anomaly
 
 
-@pytest.mark.parametrize(("healing_s", "ending"), [(10, " and stayed down"), (30, "")])
+@pytest.mark.parametrize(("healing_s", "ending"), [(12, " and stayed down"), (30, "")])
 def test_a_node_stays_down_only_if_it_dies_after_healing_began(healing_s: int, ending: str) -> None:
     start = Note(time=at(0), text="", topic="main-phase")
     healing = Note(time=at(healing_s), text="", topic="healing")
     anomaly = only_anomaly(start, DEATH, healing)
     assert anomaly.explanation == f"n0 died by itself at 12.000 s{ending}: crashed"
+    assert anomaly.severity is (Severity.OUTAGE if ending else Severity.NODE_TROUBLE)
+
+
+@pytest.mark.parametrize(
+    ("status", "lines", "symptom", "quoted"),
+    [
+        (2, (), "exit code 2", ""),
+        (2, ("no disk",), "exit code 2: no disk", ": no disk"),
+        ("SIGABRT", ("no disk",), "SIGABRT: no disk", ": no disk"),
+        ("SIGSEGV", ("compacting",), "SIGSEGV", ""),
+        (
+            2,
+            ("panic: bad", "goroutine 1 [running]:", "main.apply()", "\t/src/log.go:7 +0x1"),
+            "exit code 2: panic: bad (in main.apply)",
+            ": panic: bad",
+        ),
+    ],
+)
+def test_a_death_quotes_the_line_in_which_the_process_said_why_it_ended(
+    status: int | str, lines: tuple[str, ...], symptom: str, quoted: str
+) -> None:
+    anomaly = only_anomaly(replace(DEATH, exit_status=status, last_lines=lines))
+    assert anomaly.symptom == symptom
+    assert anomaly.explanation.endswith(f": crashed{quoted}")
 
 
 def test_a_death_without_a_real_process_quotes_no_log() -> None:

@@ -7,7 +7,7 @@ from dataclasses import replace
 import pytest
 
 from hearsay.base.units import MS, SECOND, Nanos
-from hearsay.checker.liveness.onsets import fault_at_onset, with_onsets
+from hearsay.checker.liveness.onsets import fault_at_onset, faults_around_onset, with_onsets
 from hearsay.checker.verdicts.causes import Cause
 from hearsay.checker.verdicts.verdict import Anomaly, AnomalySpan, Inconclusive, Invalid
 from hearsay.histories.history import FaultWindow, History
@@ -102,6 +102,12 @@ LONG_SKEW = replace(kill("n0", began_ms=3_000), kind="clock:skew", ended=Nanos(3
         ([AT_ONSET, kill("n0", began_ms=12_000)], None),
         ([replace(AT_ONSET, effect=False)], None),
         ([kill("n1", began_ms=11_000)], None),
+        ([kill("n1", began_ms=10_500)], kill("n1", began_ms=10_500)),
+        ([kill("n1", began_ms=9_000)], kill("n1", began_ms=9_000)),
+        ([kill("n1", began_ms=8_999)], None),
+        ([kill("n0", began_ms=5_000), AT_ONSET], None),
+        ([kill("n0", began_ms=8_000), AT_ONSET], None),
+        ([AT_ONSET, kill("n0", began_ms=12_900)], None),
     ],
 )
 def test_a_headline_names_a_fault_only_if_it_alone_began_at_the_onset(
@@ -175,3 +181,18 @@ def test_an_anomaly_without_a_time_lasts_until_the_end_of_the_run() -> None:
     verdict = with_onsets(Invalid((Anomaly("never settles", "e"),)), run("x"))
     assert isinstance(verdict, Invalid)
     assert verdict.anomalies[0].headline.startswith("calls began to fail at 10.000 s")
+
+
+def test_a_fault_that_began_before_the_last_active_one_ended_is_a_candidate() -> None:
+    faults = [LONG_SKEW, AT_ONSET, kill("n0", began_ms=20_000), kill("n0", began_ms=31_000)]
+    assert faults_around_onset(faults, onset_ns=10 * SECOND) == faults[:3]
+
+
+@pytest.mark.parametrize(("count", "has_onset"), [(2, False), (3, True)])
+def test_an_onset_needs_three_failed_calls(count: int, *, has_onset: bool) -> None:
+    assert (shown("never settles", run("n1", since_s=50 - count)).span is not None) == has_onset
+
+
+def test_calls_that_began_to_fail_just_after_healing_date_a_failed_recovery() -> None:
+    anomaly = shown("never recovers", run("x", since_s=47), since_s=20)
+    assert anomaly.headline.startswith("calls began to fail at 47.000 s")

@@ -17,9 +17,10 @@ def failed_check(*waits: Wait) -> LagChecked:
 
 
 def anomaly_of(*waits: Wait) -> Anomaly:
-    """Return the anomaly of a run whose only fault ended at 12 s."""
+    """Return the anomaly of a run whose last fault ended at 12 s."""
     check = failed_check(*waits)
-    return lag_anomaly(check, [*fault("kill", "n1", span=(2, 12)), check], traces={})
+    faults = [*fault("kill", "n1", span=(0, 1)), *fault("kill", "n1", span=(2, 12), number=1)]
+    return lag_anomaly(check, [*faults, check], traces={})
 
 
 def test_the_node_at_the_end_of_a_chain_of_waits_is_blamed() -> None:
@@ -38,7 +39,7 @@ def test_nodes_that_wait_for_each_other_are_all_blamed() -> None:
 
 
 def test_a_lag_begins_when_a_status_first_showed_it() -> None:
-    anomaly = anomaly_of(Wait("n2", (), "it is behind", lags_since=at(5)))
+    anomaly = anomaly_of(*(Wait(f"n{k}", (), "it is behind", lags_since=at(k)) for k in (5, 6)))
     assert anomaly.symptom == "member lags"
     assert anomaly.since == at(5)
 
@@ -51,6 +52,7 @@ def test_a_lag_that_no_status_showed_counts_from_the_end_of_the_faults() -> None
 
 def test_the_last_elections_and_pre_votes_are_described() -> None:
     trace: list[NodeEvent] = [
+        RoleChanged(at=0, role="pre_candidate", term=1),
         RoleChanged(at=1, role="candidate", term=2),
         Voted(at=1, term=2, candidate="n0"),
         RoleChanged(at=2, role="pre_candidate", term=2),

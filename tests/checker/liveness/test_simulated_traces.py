@@ -17,6 +17,7 @@ from hearsay.histories.cluster.trace import (
     Appended,
     Committed,
     NodeEvent,
+    Resigned,
     RoleChanged,
     SnapshotInstalled,
     Stopped,
@@ -53,13 +54,15 @@ def kinds(narrative: Scenario, events: Sequence[Event]) -> set[str]:
     return {anomaly.kind for anomaly in found(narrative, events)}
 
 
-def found(narrative: Scenario, events: Sequence[Event]) -> tuple[Anomaly, ...]:
+def found(
+    narrative: Scenario, events: Sequence[Event], limits: StepLimits = TIMEOUT
+) -> tuple[Anomaly, ...]:
     """Check the traces of a run that ends at 1000 ns, and return the anomalies.
 
     Assert that each anomaly names the broken rule, at least one node, and a time.
     """
     end = Note(time=Nanos(1000), text="the end")
-    verdict = check_simulated_traces([*events, end], narrative, TIMEOUT)
+    verdict = check_simulated_traces([*events, end], narrative, limits)
     if isinstance(verdict, Valid):
         return ()
     assert isinstance(verdict, Invalid), verdict
@@ -206,8 +209,8 @@ def test_a_leader_that_is_cut_off_gives_up() -> None:
     [
         ("n0", 200, 250, False),
         ("n0", 190, 240, False),
-        ("n0", 215, 240, False),
-        ("n0", 200, 225, True),
+        ("n0", 220, 240, False),
+        ("n0", 200, 230, True),
         ("n0", 225, 250, True),
         ("n0", 100, 150, True),
         ("n1", 200, 250, True),
@@ -239,7 +242,7 @@ def test_entry_that_a_leader_appends_is_committed_everywhere() -> None:
         narrative[node].append(Committed(at=310, index=1, term=1, leader_term=None))
     assert kinds(narrative, ()) == {"a node falls behind"}
     assert kinds(narrative, fault("kill", ("n2",), 100, 150)) == set()
-    narrative["n2"].append(Committed(at=329, index=1, term=1, leader_term=None))
+    narrative["n2"].append(Committed(at=330, index=1, term=1, leader_term=None))
     assert kinds(narrative, ()) == set()
 
 
@@ -290,6 +293,13 @@ def test_time_outs_are_drawn() -> None:
 
     narrative = quiet()
     narrative["n1"] = campaigns([100] * 5)
+    (anomaly,) = found(narrative, ())
+    assert (anomaly.kind, anomaly.since, anomaly.at) == (
+        "election time-outs are not random",
+        100,
+        500,
+    )
+    narrative["n1"] = campaigns([100, 100, 100, 100, 101])
     assert kinds(narrative, ()) == {"election time-outs are not random"}
     assert kinds(narrative, fault("pause", ("n1",), 350, 400)) == set(), (
         "the fault chose the moment"
@@ -391,3 +401,93 @@ def test_a_leader_that_is_paused_need_not_commit() -> None:
     narrative = quiet()
     narrative["n0"].append(Appended(at=300, index=1, term=1, digest=0))
     assert kinds(narrative, fault("pause", ("n0",), 305, 340)) == set()
+
+
+@pytest.mark.parametrize(("elected", "is_late"), [(300, False), (301, True)])
+def test_a_leader_must_be_elected_by_the_deadline(elected: int, *, is_late: bool) -> None:
+    narrative = quiet()
+    narrative["n0"].append(Stopped(at=200, reason="killed"))
+    narrative["n1"].append(RoleChanged(at=elected, role="leader", term=2))
+    assert bool(kinds(narrative, fault("kill", ("n0",), 200, 300))) == is_late
+
+
+@pytest.mark.parametrize(("stopped", "is_leaderless"), [(49, True), (50, False)])
+def test_a_leader_counts_if_it_leads_in_the_second_half_of_the_limit(
+    stopped: int, *, is_leaderless: bool
+) -> None:
+    narrative = quiet()
+    narrative["n0"].append(Stopped(at=stopped, reason="done"))
+    assert bool(kinds(narrative, ())) == is_leaderless
+
+
+def test_a_time_without_a_majority_does_not_excuse_the_time_after_it() -> None:
+    narrative = quiet()
+    narrative["n0"].append(Stopped(at=200, reason="killed"))
+    assert kinds(narrative, fault("kill", ("n0", "n1"), 200, 400)) == {"no leader"}
+
+
+def test_a_leader_that_dies_was_not_deposed() -> None:
+    narrative = quiet()
+    narrative["n0"] += [Voted(at=300, term=1, candidate="n0"), booted(400)]
+    assert kinds(narrative, ()) == set()
+
+
+@pytest.mark.parametrize(("may_resign", "needless"), [(False, [300, 500]), (True, [500])])
+def test_only_a_resignation_that_the_limits_allow_is_excused(
+    needless: list[int], *, may_resign: bool
+) -> None:
+    narrative = quiet()
+    narrative["n0"] += [
+        Resigned(at=300, reason="slow", successor="n1"),
+        RoleChanged(at=300, role="follower", term=1),
+        RoleChanged(at=310, role="leader", term=2),
+        RoleChanged(at=500, role="follower", term=2),
+    ]
+    limits = StepLimits(election_ns=100, step_down_ns=20, commit_ns=30, may_resign=may_resign)
+    assert [anomaly.at for anomaly in found(narrative, (), limits)] == needless
+
+
+@pytest.mark.parametrize("end", [Stopped(at=200, reason=""), TermAdopted(at=200, term=2)])
+def test_a_leadership_that_a_fault_ended_does_not_excuse_the_next_one(end: NodeEvent) -> None:
+    narrative = quiet()
+    narrative["n0"].append(end)
+    narrative["n1"] += [RoleChanged(at=210, role="leader", term=2), TermAdopted(at=500, term=3)]
+    narrative["n2"].append(TermAdopted(at=499, term=3))
+    assert kinds(narrative, fault("pause", ("n0",), 190, 205)) == {"needless election"}
+
+
+def test_each_isolation_that_is_long_enough_is_checked() -> None:
+    began, ended = fault("partition:isolate", ("n0",), 100, 150)
+    events = [
+        *fault("partition:isolate", ("n0",), 50, 55),
+        *(began, paused(105, 145), ended),
+        *fault("partition:isolate", ("n0",), 200, 220),
+    ]
+    assert [(anomaly.since, anomaly.at) for anomaly in found(quiet(), events)] == [(200, 220)]
+
+
+def test_a_failed_transfer_is_found_after_others_and_blames_the_latest_leader() -> None:
+    narrative = quiet()
+    narrative["n0"].append(TermAdopted(at=200, term=2))
+    narrative["n1"] += [
+        RoleChanged(at=at, role=role, term=term)
+        for at, role, term in [
+            *((200, "candidate", 2), (205, "leader", 2), (250, "follower", 2)),
+            *((300, "candidate", 3), (310, "follower", 3)),  # The pause excuses this one.
+            (600, "candidate", 5),
+        ]
+    ]
+    narrative["n2"].append(RoleChanged(at=320, role="leader", term=4))
+    events = [*fault("pause", ("n1",), 315, 318), *TRANSFER_TO_N1]
+    assert [(anomaly.nodes, anomaly.at) for anomaly in found(narrative, events)] == [(("n2",), 600)]
+
+
+@pytest.mark.parametrize(
+    ("committed", "healed", "is_late"), [(330, 200, False), (331, 200, True), (331, 290, False)]
+)
+def test_a_leader_must_commit_in_time_unless_a_follower_has_only_just_come_back(
+    committed: int, healed: int, *, is_late: bool
+) -> None:
+    narrative = quiet()
+    narrative["n0"] += [Appended(300, 1, 1, 0), Committed(committed, 1, 1, leader_term=1)]
+    assert bool(kinds(narrative, fault("kill", ("n1", "n2"), 150, healed))) == is_late

@@ -13,6 +13,7 @@ from msgspec.structs import replace
 from hearsay.analysis.checks import Evidence, run_checks
 from hearsay.base.units import SECOND
 from hearsay.checker.interface.base import Budget
+from hearsay.checker.liveness.guarantee import Guarantee
 from hearsay.checker.liveness.stalls import STALLS, StallChecker
 from hearsay.checker.verdicts.signature import signatures
 from hearsay.checker.verdicts.verdict import Anomaly, Inconclusive, Invalid, Valid, Verdict
@@ -37,8 +38,10 @@ from hearsay.histories.cluster.event import (
     Note,
     NotRecovered,
 )
+from hearsay.histories.cluster.roles import Roles
 from hearsay.histories.history import History
 from tests.checker.journals import (
+    NODES,
     REFUSED,
     Answers,
     ClusterEvent,
@@ -115,6 +118,7 @@ def slow_injection(kind: str) -> Sequence[ClusterEvent]:
         ([NodeDied(time=at(6), node="n2", status="", last_lines=())], 3),
         ([*fault("kill", "n0"), NodeDied(time=at(1), node="n2", status="", last_lines=())], 0),
         ([Note(time=at(2), text="", topic="starting", nodes=("n0", "n1"))], 0),
+        ([Note(time=at(6), text="", topic="starting", nodes=())], 6),
         ([paused(at(3), at(8))], 1),
     ],
 )
@@ -163,6 +167,7 @@ def test_a_partial_partition_counts_only_for_a_system_that_tolerates_it(
         pytest.param(lambda _: ("", 0, REFUSED), 6, id="a smart client finds no node"),
         pytest.param(lambda s: ("n1", 0, REFUSED) if s in (3, 8.9) else None, 0, id="long pause"),
         pytest.param(lambda s: ("n1", 0, REFUSED) if s in (3, 5, 7) else None, 4, id="low rate"),
+        pytest.param(lambda s: ("n1", 0, REFUSED) if s in (3.5, 6) else None, 3, id="short pause"),
         pytest.param(lambda s: ("n1", 9, Ok()) if s < 3.2 else None, 6, id="late answers"),
         pytest.param(lambda s: ("n1", 9, LATE) if s < 3.2 else None, 0, id="lost calls"),
         pytest.param(lambda s: ("n1", s + 4, LATE) if s in (3, 7) else None, 4, id="time-outs"),
@@ -175,6 +180,36 @@ def test_a_stall_is_only_as_long_as_calls_prove(during: Answers, seconds: int) -
 
 def test_without_faults_no_call_is_lost() -> None:
     assert longest_s(journal([], lambda second: ("n1", 9, LATE) if second < 3.2 else None)) == 6
+
+
+def test_a_node_that_is_back_must_serve_from_then_on() -> None:
+    others = [
+        Note(time=at(2), text="", topic="starting", nodes=("n2",)),
+        Note(time=at(5), text="", topic="starting", nodes=()),
+    ]
+    assert isinstance(verdict_of(journal(others, all_refuse)), Invalid)
+
+
+def test_a_call_may_be_lost_from_the_first_fault_on() -> None:
+    faults = [*fault("kill", "n0", span=(1, 2)), *fault("kill", "n0", span=(13, 14), number=1)]
+    assert longest_s(journal(faults, lambda second: ("n1", 9, LATE) if second < 3.2 else None)) == 0
+
+
+def test_a_stall_that_lasts_exactly_as_long_as_its_limit_is_valid() -> None:
+    run = journal([], lambda s: ("", 0, REFUSED) if s <= 8 else None)  # Each call takes 1 ms.
+    assert isinstance(verdict_of(run, clients_choose_nodes=True, stall_max_s=5.001), Valid)
+    assert isinstance(verdict_of(run, clients_choose_nodes=True, stall_max_s=5), Invalid)
+
+
+@pytest.mark.parametrize(("stall_max_s", "nodes"), [(0, NODES), (5, ())])
+def test_a_guarantee_needs_a_limit_and_nodes(stall_max_s: int, nodes: tuple[str, ...]) -> None:
+    assert Guarantee.of(JournalHeader(stall_max_s=stall_max_s), Roles.of(nodes)) is None
+
+
+def test_a_violation_under_a_degradation_names_the_declaration_behind_it() -> None:
+    run = journal([*fault("slow", "n0"), *fault("kill", "n0", number=1)], all_refuse)
+    (anomaly,) = anomalies_of(run, tolerates_partial_partitions=True)
+    assert "although the degraded nodes left a healthy majority" in anomaly.explanation
 
 
 def test_a_violation_names_both_declarations() -> None:
