@@ -117,7 +117,8 @@ def test_a_run_whose_calls_mostly_get_no_answer_without_a_fault_says_so() -> Non
     [
         (".?" * 6, True),
         (".ff" * 4, True),
-        (".??", True),
+        (".??" * 3, True),
+        (".??" * 3 + "?", False),
         ("." * 10 + "[" + "?" * 40 + "]..", True),
         ("." * 10 + "[]" + "?" * 25 + "..", True),
         ("." * 10 + "[]" + "?" * 50, False),
@@ -133,6 +134,7 @@ def test_faults_and_the_recovery_from_them_explain_missing_answers(
 def test_final_reads_do_not_outweigh_the_calls_before_them() -> None:
     assert isinstance(of_run(".??" * 4 + "." * 20), Valid)
     assert isinstance(of_run(".??" * 4 + "." * 20, last_reads_from_s=12), Inconclusive)
+    assert isinstance(of_run("." + "?" * 8 + "." * 20, last_reads_from_s=9), Valid)
 
 
 def test_a_valid_verdict_counts_the_kinds_of_calls() -> None:

@@ -153,3 +153,19 @@ def test_a_fault_without_effect_hides_no_failover() -> None:
     began, ended = fault("kill", "n0")
     events = [replace(began, leader=None), replace(ended, effect=False)]
     assert not may_have_unseen_failover(events, Roles.of(NODES))
+
+
+def test_faults_that_are_no_attempts_hide_no_later_one() -> None:
+    began, ended = fault("kill", "n0", span=(1, 2))
+    events = [began, replace(ended, effect=False), *fault("kill", "n1", span=(3, 4), number=1)]
+    assert len(attempts_in([*events, *fault("kill", "n0", span=(5, 6), number=2)])) == 1
+
+
+def test_the_advice_names_the_longest_fault_and_a_standby_only_if_there_was_never_more() -> None:
+    brief = FailoverAttempt(kind="kill", has_failed_over=False, duration_ns=at(1))
+    assert explain_missing_failover(
+        [brief, replace(brief, duration_ns=at(2), leaves_majority=False)]
+    ).startswith(
+        "2 faults stopped or isolated the leader, for up to 2.0 s, but no other node took over;"
+        " make the faults longer"
+    )

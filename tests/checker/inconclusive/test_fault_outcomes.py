@@ -3,7 +3,12 @@ from __future__ import annotations
 from msgspec.structs import replace
 
 from hearsay.base.units import Nanos
-from hearsay.checker.inconclusive.fault_outcomes import check_faults, check_upgraded, fault_outcomes
+from hearsay.checker.inconclusive.fault_outcomes import (
+    check_bypasses,
+    check_faults,
+    check_upgraded,
+    fault_outcomes,
+)
 from hearsay.checker.verdicts.causes import Cause
 from hearsay.checker.verdicts.verdict import Inconclusive, Valid
 from hearsay.histories.cluster.event import Event, FaultBegan, FaultEnded, JournalHeader, Note
@@ -83,3 +88,15 @@ def test_a_power_loss_that_dropped_nothing_was_still_a_kill() -> None:
 def test_a_run_that_must_test_the_next_version_needs_an_upgrade() -> None:
     assert isinstance(check_upgraded([JournalHeader(), began(0)]), Inconclusive)
     assert check_upgraded([JournalHeader(), replace(began(0), kind="upgrade")]) is None
+
+
+def test_a_fault_that_was_left_out_has_not_begun() -> None:
+    outcomes = fault_outcomes([JournalHeader(faults=(KILL, CUT)), missed(0, "left out"), began(1)])
+    assert [outcome.has_begun for outcome in outcomes] == [False, True]
+
+
+def test_a_run_whose_nodes_evaded_a_fault_says_how() -> None:
+    others: list[Event] = [began(0), Note(time=Nanos(0), text=BEGAN)]
+    notes = [Note(time=Nanos(1), text=text, topic="bypass") for text in ("UDP", "mmap")]
+    assert check_bypasses(others) is None
+    assert check_bypasses([*others, *notes]) == Inconclusive(Cause.NO_EFFECT, "UDP; also, mmap")
