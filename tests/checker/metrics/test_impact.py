@@ -5,8 +5,9 @@ from __future__ import annotations
 import pytest
 from msgspec.structs import replace
 
-from hearsay.checker.metrics.impact import impact_of
-from hearsay.checker.metrics.longest_stall import longest_stall
+from hearsay.checker.inconclusive.failover import FailoverAttempt
+from hearsay.checker.metrics.impact import Impact, impact_of
+from hearsay.checker.metrics.longest_stall import LongestStall, longest_stall
 from hearsay.histories.calls.call import Ok, Read, Write
 from hearsay.histories.cluster.event import Note
 from hearsay.histories.cluster.roles import Roles
@@ -44,6 +45,10 @@ def test_a_fault_without_effect_has_caused_no_failover() -> None:
         (fault("kill", *NODES), "during kill of n0, n1, n2"),
         (fault("kill", "n0", span=(1, 2)), "while no fault was active"),
         (fault("kill", "n0", span=(11, 12)), "while no fault was active"),
+        (
+            [event for number in range(3) for event in fault("pause", f"n{number}", number=number)],
+            "during pause of n0, pause of n1 and pause of n2",
+        ),
         (
             [*fault("disk:full", "n0", span=(1, 4)), *fault("lossy", span=(8, 12), number=1)],
             "during disk:full of n0 and lossy",
@@ -86,3 +91,47 @@ def test_a_stall_goes_on_after_healing_only_if_calls_still_fail(
 def test_a_run_without_writes_has_no_stall_of_writes() -> None:
     events, history = journal([], call_at=lambda _: Read("k"))
     assert not impact_of(events, history, Roles.of(NODES)).describe_stalls()
+
+
+def test_a_stall_goes_on_after_healing_if_only_the_writes_still_fail() -> None:
+    events, history = journal(
+        [Note(time=at(4), text="", topic="healing")],
+        lambda second: ("n1", 0, Ok() if second == 4.1 else REFUSED),
+        lambda second: Read("k") if second == 4.1 else Write("k", 1),
+    )
+    assert round(longest_stall(events, history).duration_ns / 1e9) == 6
+
+
+@pytest.mark.parametrize(("phase_s", "served"), [((0,), 90), ((0, 1.95), 20)])
+def test_calls_after_the_main_phase_are_not_counted(
+    phase_s: tuple[float, ...], served: int
+) -> None:
+    notes = [Note(time=at(second), text="", topic="main-phase") for second in phase_s]
+    impact = impact_of(notes, journal([])[1], Roles.of(NODES))
+    assert (impact.served_during, impact.served_between) == (0, served)
+
+
+def test_the_impacts_of_two_runs_add_up() -> None:
+    def impact(count: int, longest_ns: int) -> Impact:
+        return Impact(
+            failovers=count,
+            restarts=count,
+            served_during=count,
+            served_between=count,
+            longest_stall=LongestStall(longest_ns),
+            majority_stall_ns=longest_ns,
+        )
+
+    assert impact(1, 5) + impact(2, 4) == impact(3, 5)
+    one = Impact(injected={"kill": 1}, assertions={"a": True, "b": False, "c": False})
+    other = Impact(injected={"pause": 2}, assertions={"a": False, "b": True, "d": False})
+    assert one + other == Impact(
+        injected={"kill": 1, "pause": 2}, assertions={"a": True, "b": True, "c": False, "d": False}
+    )
+
+
+def test_the_summary_counts_effective_faults_and_failovers_that_came_or_were_due() -> None:
+    attempt = FailoverAttempt(kind="kill", has_failed_over=False, duration_ns=1)
+    assert str(Impact(injected={"kill": 3}, ineffective={"kill": 1})) == "2 faults"
+    assert str(Impact(attempts=(attempt,))) == "0 faults and 0 failovers"
+    assert str(Impact(failovers=1)) == "0 faults and 1 failover"

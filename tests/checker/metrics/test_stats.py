@@ -90,6 +90,23 @@ def test_a_run_that_ends_in_silence_ends_unavailable() -> None:
     assert metrics.unavailable == (TimeSpan(Nanos(SECOND // 5), Nanos(7 * SECOND)),)
 
 
+@pytest.mark.parametrize(
+    ("later", "is_unavailable"),
+    [
+        pytest.param("[1.0 s, 1.5 s]", False, id="half a second"),
+        pytest.param("[1.0 s, 1.6 s]", True, id="longer"),
+        pytest.param("[0.1 s, 0.7 s]", True, id="it begins with the last answer"),
+        pytest.param("[9.0 s, 9.0 s]", False, id="answered at once"),
+        pytest.param("[8 s, 8 s]\n2: read x -> nil [9 s, 10 s]", True, id="after an idle time"),
+    ],
+)
+def test_a_wait_is_unavailability_if_it_exceeds_half_a_second(
+    later: str, *, is_unavailable: bool
+) -> None:
+    history = parse_history(f"0: read x -> nil [0.0 s, 0.1 s]\n1: read x -> nil {later}")
+    assert bool(stats(history).unavailable) == is_unavailable
+
+
 def test_nothing_has_no_metrics() -> None:
     metrics = stats(History(()))
     assert metrics.counts.total == 0
