@@ -21,12 +21,16 @@ from hearsay.checker.verdicts.log_diff import (
 
 @dataclass(frozen=True, slots=True)
 class KnownEntry:
-    """What ``witness`` shows of the log entry at ``index``; unknown fields are ``None``."""
+    """What ``witness`` shows of the log entry at ``index``; unknown fields are ``None``.
+
+    If one witness gave its term and another its digest, ``parts`` has what each of them showed.
+    """
 
     index: int
     term: int | None
     digest: int | str | None
     witness: Witness
+    parts: tuple[KnownEntry, ...] = ()
 
     def __str__(self) -> str:
         return f"entry {self.index}" + ("" if self.term is None else f" of term {self.term}")
@@ -330,11 +334,14 @@ def _merge_or_conflict(known: dict[int, KnownEntry], entry: KnownEntry) -> Known
     """Return what ``known`` has at the entry's index, if that differs; else add to it."""
     first = known.setdefault(entry.index, entry)
     if first.contradicts(entry):
-        return first
+        # A proof must cite the witness that really gave the field which differs.
+        return next((part for part in first.parts if part.contradicts(entry)), first)
+
     if first.digest is None and entry.digest is not None:
-        known[entry.index] = replace(entry, term=first.term if entry.term is None else entry.term)
+        term = first.term if entry.term is None else entry.term
+        known[entry.index] = replace(entry, term=term, parts=(entry, first))
     elif first.term is None and entry.term is not None:
-        known[entry.index] = replace(entry, digest=first.digest)
+        known[entry.index] = replace(entry, digest=first.digest, parts=(entry, first))
     return None
 
 

@@ -178,6 +178,7 @@ def _measure(
 ) -> list[_Measured]:
     """Run the tests at ``positions``, and return those that pass, with their ``wanted`` lines."""
     tracer = coverage.Coverage(data_file=None, config_file=False, include=list(map(str, paths)))
+    tracer.set_option("run:disable_warnings", ["no-data-collected"])  # It may get no tests.
     seconds = {}
     with _temporary_root(), tracer.collect():
         for position, following in zip(positions, (*positions[1:], None), strict=False):
