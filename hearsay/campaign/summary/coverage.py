@@ -156,12 +156,12 @@ def _shared_options(all_choices: Sequence[Choices]) -> str:
 def _left_out(
     all_choices: Iterable[Choices], values: Collection[OptionValue]
 ) -> dict[str, tuple[str, ...]]:
-    left_out = {}
+    left_out: dict[str, tuple[str, ...]] = {}
     for choices in all_choices:
         for reason, names in choices.left_out.items():
             # One matrix may leave out a fault that another one tries, with more nodes for example.
             if never := tuple(name for name in names if (FAULTS, name) not in values):
-                left_out[reason] = never
+                left_out[reason] = tuple(dict.fromkeys((*left_out.get(reason, ()), *never)))
     return left_out
 
 
