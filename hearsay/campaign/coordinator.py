@@ -167,7 +167,12 @@ def open_campaign(
 
 
 class Coordinator:
-    """Runs or resumes one campaign, until all its items are done or its time is up."""
+    """Runs or resumes one campaign, until all its items are done or its time is up.
+
+    The *search* makes new runs, and *triage* shrinks and repeats the failed ones.  With a budget of
+    600 s, for example, runs begin for as long as they fit.  Once one is invalid, up to 120 s are
+    kept free for triage, and what that leaves goes to more runs.
+    """
 
     def __init__(
         self,
@@ -267,6 +272,9 @@ class Coordinator:
 
         A run that has begun is always awaited: its worker interrupts it if it takes too long. So is
         the shrinking with which a campaign fails fast, which has a time limit of its own.
+
+        The workers call this from their ``on_tick``, so the error arises within ``run``, which
+        catches it.
         """
         limit_s = self.spec.budget.seconds or math.inf
         have_runs_ended = self._started <= self.results.by_task.keys()
@@ -284,6 +292,7 @@ class Coordinator:
 
     def _next_job(self) -> Job | None:
         if self._is_search_over:
+            # Exactly one shrink follows such a violation; the set is empty until it has begun.
             return None if self._urgent_signatures else self._first_shrink()
         task = self._next_startup_check() or next(self._waiting, None)
         if task is None:
@@ -412,7 +421,12 @@ class Coordinator:
                 yield useful
 
     def _is_retry_due(self, task: Task) -> bool:
-        """Return whether ``task`` repeats an earlier campaign's failure, and is still of use."""
+        """Return whether ``task`` repeats an earlier campaign's failure, and is still of use.
+
+        A *retry* repeats a failure of an earlier campaign, whereas a *rerun* repeats one of this
+        campaign.  Further retries are made only until the failure has come back, and within their
+        share of the budget.
+        """
         if task.earlier_failure is None:
             return False
         if not task.is_extra:  # The campaign has planned this very run anyway.
@@ -445,7 +459,11 @@ class Coordinator:
         return any(result.is_overloaded for result in self.results.by_task.values())
 
     def _sizes_for(self, task: Task) -> dict[str, float]:
-        """Return the rate and the times that suit the system, going by the runs so far."""
+        """Return the rate and the times that suit the system, going by the runs so far.
+
+        The *sizes* of a run are its rate, its length and its failover time.  If failovers have
+        taken 10 s, for example, a run of 15 s is lengthened.
+        """
         if task.earlier_failure is not None:  # With other times, it would have other faults.
             return {}
 
@@ -478,7 +496,11 @@ class Coordinator:
         return min(self._workers.count, default_jobs())
 
     def _urgent_shrink(self) -> Job | None:
-        """Return a shrinking that cannot wait for the last runs, since its time has begun."""
+        """Return a shrinking that cannot wait for the last runs.
+
+        Shrinking usually waits until all runs have ended.  But if a slow run is still going when
+        only the reserve is left, an idle worker begins at once.
+        """
         if self._fits(self._reserved_s()):
             return None
         for job in self._triage_jobs(self.groups()):

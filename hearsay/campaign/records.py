@@ -139,6 +139,7 @@ class TaskResult(Struct, frozen=True, kw_only=True, tag="Ran"):
 
     @property
     def has_failed(self) -> bool:
+        """Return whether the summary lists the run; an inconclusive one counts, too."""
         return self.verdict not in {"valid", KNOWN, NO_EFFECT}
 
     @property

@@ -216,6 +216,7 @@ def check_matrix(matrix: Matrix) -> None:
     """Raise ``BadInput`` if an option of ``matrix`` is wrong."""
     if matrix.is_live and matrix.explore != RANDOM:
         raise BadOption("--explore", "only simulated runs have this setting")
+    # Finding the choices of a random matrix checks it, too.  Any other matrix has none.
     if not _choices(matrix):
         for task in _listed_tasks(matrix, range(1)):
             check_task(task)

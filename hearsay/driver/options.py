@@ -44,7 +44,7 @@ class DriverOptions:
             lack a write, which may yet appear.
         has_final_check: True if the final calls are a check that fails unless the system has
             recovered.  They then do not test recovery, and may take ``recovery_max``.
-        is_burst: True if ``concurrency`` is meant to overwhelm the nodes (``--overload``).
+        is_overload: True if ``concurrency`` is meant to overwhelm the nodes (``--overload``).
     """
 
     concurrency: int
@@ -66,7 +66,7 @@ class DriverOptions:
     must_end_with_reads: bool = False
     lacks_writes: Callable[[History], bool] | None = None
     has_final_check: bool = False
-    is_burst: bool = False
+    is_overload: bool = False
 
     def __post_init__(self) -> None:
         assert self.concurrency > 0, self

@@ -77,7 +77,7 @@ class ProcessPool:
         self.reopen_all(first_node=0)
         # Suppose that each node accepts 16 connections, and that a campaign has opened 90.  Calls
         # may then have failed only because of those, which the new clients make only on demand.
-        if self._options.is_burst:
+        if self._options.is_overload:
             count = self._options.concurrency
             overload = Interference(
                 time=now,

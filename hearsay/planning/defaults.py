@@ -34,6 +34,7 @@ def with_defaults(
     Raises ``BadInput`` if the system cannot be loaded, or does not list that workload.
     """
     explicit = normalize_options(raw_options)
+    # TOML has no null, so "none" means that an option is not given.
     name = explicit.get("system", "none")
     name = OPTIONS["system"].default if name == "none" else name
     system = with_settings(load_system(name, objects), parse_system_settings(explicit))

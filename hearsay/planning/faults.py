@@ -50,7 +50,7 @@ def plan_faults(
 
     ``catalogue`` has the faults of its system.
     Unless ``timing`` or the options fix the times, random faults are paced by the system's
-    progress.
+    progress.  With ``leader_first``, each kind begins with its variant that aims at the leader.
 
     Raises:
         BadInput: A kind of fault is unknown, or impossible in this system or time; or the

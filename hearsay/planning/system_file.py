@@ -180,7 +180,7 @@ def inspector_of(system: System) -> str:
     """Return ``system.inspector``, in a form that holds in every directory."""
     if not isinstance(system.inspector, str):
         name = type(system).__name__
-        raise BadInput(f'--system: {name}.inspector must be a text, such as "store.py:LogsLine"')
+        raise BadInput(f'--system: {name}.inspector must be a text, such as "store.py:Logs"')
     file, colon, name = system.inspector.rpartition(":")
     if not file.endswith(".py"):
         return system.inspector

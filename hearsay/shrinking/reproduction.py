@@ -194,6 +194,7 @@ def _needs_current_directory(options: RunOptions) -> bool:
 def _run_kwargs(options: RunOptions, folder: Path) -> Iterator[tuple[str, Any]]:
     """Yield the arguments of ``hearsay.run``, but none that has the same default in any system."""
     import_path = options.workload_place
+    # A workload that the system lists, as in "SYSTEM.workloads[bank]", needs only its name.
     workload = options.workload if import_path is None or import_path.endswith("]") else import_path
     yield "system", options.system.removeprefix(f"{folder}/")
     yield "workload", options.workload_alias or workload.removeprefix(f"{folder}/")

@@ -247,7 +247,11 @@ class LiveSearch:
         )
 
     def _next_reduction(self, base: _SearchNode) -> Reduction | None:
-        """Return the reduction to try next; ``None`` if all have used up their tries."""
+        """Return the reduction to try next; ``None`` if all have used up their tries.
+
+        Reductions are ranked, the most promising first, and each miss makes one more costly.  The
+        cheapest is tried next: rank 0 with one miss costs 16, and an untried rank 1 costs 9.
+        """
         tries = _tries_needed(base.counts)
         costs = {}
         for rank, (reduction, variants) in enumerate(base.reductions.items()):
@@ -293,7 +297,11 @@ def _misses(base: _SearchNode, reduction: Reduction) -> int:
 
 
 def _superset_misses(base: _SearchNode, reduction: Reduction) -> int:
-    """Count the trials that did not fail with a superset of the faults that ``reduction`` keeps."""
+    """Count the trials that did not fail with a superset of the faults that ``reduction`` keeps.
+
+    If keeping the faults 1, 2 and 3 has passed, keeping only 1 and 2 is less promising.  A superset
+    with all faults of the base says nothing, since the base fails with those.
+    """
     kept, base_faults = set(reduction.args), set(base.faults)
     return sum(
         count

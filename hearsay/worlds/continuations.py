@@ -94,6 +94,7 @@ class Continuations:
 
     def _require_same_past(self, continuation: RunResult, at_ns: int) -> None:
         events = [event for event in continuation.events if not isinstance(event, JournalHeader)]
+        # In a deterministic run, an event reaches the journal a little after its time.
         certain_until_ns = at_ns - self._lag_ns
         pasts = (
             map(encode_event, takewhile(lambda event: event.time < certain_until_ns, journal))

@@ -57,7 +57,8 @@ class Pool(Generic[Item, Result]):
                 ``jobs`` is 1.
             timeout_s: Returns the time for an item; a process that takes longer is killed.
             on_tick: Called about every quarter of a second while items are worked on.
-            has_capacity: Tells whether another item may begin beside this many, at least one.
+            has_capacity: Gets the number of busy workers, and returns whether one more may begin.
+                It is not asked while none is busy.
         """
         self._work = work
         self._on_worker_death = on_worker_death

@@ -137,7 +137,6 @@ class MongoDB(Replicated, Reconfigurable):
     campaign = Campaign(nodes=(3, 5), variants={"election_ms": (500, 2000)})
     promises = "strong-snapshot-isolation"  # For a single document, that is linearizability.
     files = Files(targets=("journal/WiredTigerLog.*",))
-    # The severity "fatal", since and before version 4.4.
     # Other fatal lines are right on a full disk, and the crash that follows them is seen anyway.
     logs = Logs(alarms=("Invariant failure",))
 

@@ -71,6 +71,7 @@ def _parse_options() -> argparse.Namespace:
     parser.add_argument("--user")
     parser.add_argument("--supervisor", type=int)
     parser.add_argument("--filter", type=bytes.fromhex)
+    # A Maelstrom node gets these two descriptors as its standard input and output.
     parser.add_argument("--pipes", type=int, nargs=2, default=())
     parser.add_argument("--sandboxed", action="store_true", help="the command is bubblewrap")
     parser.add_argument("--parent", type=int, required=True)

@@ -91,7 +91,11 @@ class AlarmScanner:
             logs.listeners.append(self._scan)
 
     def skip(self, node: str, *, unless: Callable[[str], bool]) -> None:
-        """Discard the new alarms of ``node``, except if ``unless`` is true of their lines."""
+        """Discard the new alarms of ``node``, except if ``unless`` is true of their lines.
+
+        For example, a node logs a fatal error after an injected failure of a write.  ``unless``
+        keeps the lines that no such fault explains, such as the report of a segmentation fault.
+        """
         self._logs.catch_up(node)
         self._pending = {
             key: alarm

@@ -144,11 +144,18 @@ class _Member:
 class Nodes:
     """The nodes of one live run.
 
+    A run calls ``add``, ``start``, ``await_restarts``, ``finish_set_up``, ``run_setup`` and
+    ``await_restarts`` again.  One start of a node is a task, in which the hooks surround ``launch``
+    (the node runs and listens) and ``admit_clients`` (it serves).  ``start`` waits for that task,
+    and ``restart`` only begins it.
+
     Attributes:
         start_blockers: The reasons for which nodes must not be started.
         skip_start_wait: While it is set, ``start`` returns at once, and the nodes go on starting.
-        restart_timeout_min_s: The least time limit for coming back after a fault.
-        is_set_up: True once the first start is over.
+            So a fault that an event has triggered can hit a node while it starts.
+        restart_timeout_min_s: The least time limit for coming back after a fault; it is twice as
+            long as the first start took.
+        is_set_up: True once the first start is over, which is before ``System.setup`` runs.
     """
 
     def __init__(
@@ -213,6 +220,8 @@ class Nodes:
         if not overrides(self.guarded.system, "command"):
             host, port = await self.guarded.address(node)
             ports = {next(iter(node.ports)): port}
+            # This node already runs elsewhere, so it counts as started, and gets no process.  The
+            # name of the run's directory keeps the keys of different runs apart.
             prefix = f"{node.directory.resolve().parents[1].name}-"
             member.node = replace(node, host=host, ports=ports, prefix=prefix, starts=1)
             member.transition("launch")
@@ -357,15 +366,19 @@ class Nodes:
         return tuple(member.node for member in self._members.values())
 
     def is_running(self, name: str) -> bool:
+        """Return whether its process lives, even if it is paused."""
         return name in self._members and self._members[name].running
 
     def is_active(self, name: str) -> bool:
+        """Return whether it runs, and is not paused."""
         return self._members[name].is_active
 
     def is_serving(self, name: str) -> bool:
+        """Return whether clients may connect to it, even if it is paused."""
         return self._members[name].state in (State.SERVING, State.PAUSED)
 
     def is_up(self, node: NodeId) -> bool:
+        """Return whether the node runs or has a start under way, as when it awaits a retry."""
         return self.is_running(node) or node in self.starting()
 
     def crashed(self) -> Collection[NodeId]:
@@ -483,6 +496,9 @@ class Nodes:
 
     async def kill_process(self, node: NodeId) -> None:
         """Kill the present process of ``node``, but not the start that may have launched it.
+
+        A hook that has launched a node on damaged files uses this if the node does not serve.
+        ``kill`` would cancel the very task in which that hook runs.
 
         Raises:
             ProcessControlError: The process survives, or its port stays open.
@@ -753,6 +769,7 @@ class Nodes:
                 await member.process.wait()  # Earlier faults must explain its last exit.
             member.has_died = False
             member.launched_s = asyncio.get_running_loop().time()
+            # The user's methods get the old handle, so that ``starts`` is 0 at the first start.
             before = member.node
             member.node = replace(member.node, starts=member.node.starts + 1)
             record_restart(before)
@@ -885,6 +902,10 @@ class Nodes:
         return self._is_by_design(death.last_log_lines)
 
     def _is_by_design(self, last_log_lines: Sequence[str]) -> bool:
+        """Return whether a node has exited *by design*, only to be started again.
+
+        A Galera node does that if it has failed to join.  It is no crash.
+        """
         log_tail = "\n".join(last_log_lines)
         patterns = self.guarded.system.logs.restarts_after
         return any(re.search(pattern, log_tail) for pattern in patterns)

@@ -207,7 +207,11 @@ class Poller:
                     await done.wait()
 
     async def finish(self, *, may_wait: bool) -> None:
-        """Ask every node after a run, and go on while answers look wrong: a stall would end."""
+        """Ask every node after a run, and go on while answers look wrong: a stall would end.
+
+        For example, two nodes show different digests, but one may merely be stalled.  ``may_wait``
+        is false if the run was aborted.
+        """
         await self.catch_up()
         expired = loop_deadline(FINAL_POLLING_MAX_NS / SECOND)
         while may_wait and self._suspects and not expired():
@@ -380,7 +384,8 @@ class Poller:
         try:
             await asyncio.wait([call], timeout=QUERY_TIMEOUT_S)
         finally:
-            # A thread cannot be ended, so it is counted.
+            # A thread cannot be ended, so its call stays pending until it returns.  Once
+            # ``PENDING_CALLS_MAX`` of them hang, the method is no longer called for this node.
             if inspect.iscoroutinefunction(method) or inspect.isasyncgenfunction(method):
                 call.cancel()
         if not call.done():
@@ -411,7 +416,11 @@ class Poller:
         return answer
 
     async def _resume(self, statuses: _Statuses, node: str, poll_task: object) -> object:
-        """Return the next of ``statuses``, and keep them for the next poll in ``poll_task``."""
+        """Return the next of ``statuses``, and keep them for the next poll in ``poll_task``.
+
+        ``poll_task`` identifies the incarnation that asked.  If the node was restarted while the
+        generator blocked, that generator has a dead connection, and is closed.
+        """
         is_sync = isinstance(statuses, Generator)
         status = await self._guarded.run(next if is_sync else anext, statuses, _EXHAUSTED)
         if status is _EXHAUSTED:

@@ -220,6 +220,7 @@ def _apply_diagnosis(diagnosis: Diagnosis, anomaly: Anomaly, *, is_leading: bool
     if at_ns is not None:
         # A stall that began even earlier than the diagnosis knows is still shown where it began.
         span = anomaly.span if anomaly.span and anomaly.span.at_ns < at_ns else None
+        # From now on ``at`` is the time of the cause, and ``until`` that of the symptom.
         anomaly = replace(anomaly, at=at_ns, until=anomaly.at, span=span)
     return replace(
         anomaly,

@@ -51,6 +51,8 @@ class LineTracker:
         self._book(task, result.seconds, is_measured=result.executed is not None)
 
     def _book(self, task: Task, seconds: float, *, is_measured: bool) -> None:
+        # With a share of a fifth, a run of 10 s earns 2 s of credit, or costs 8 s if it is
+        # measured.
         amount_s = seconds * (MEASURED_SHARE - 1 if is_measured else MEASURED_SHARE)
         self._credit_s[_account(task)] += amount_s - self._booked_s.get(task.number, 0.0)
         self._booked_s[task.number] = amount_s

@@ -118,7 +118,8 @@ def with_retries(
     """Return ``tasks``, followed by the repetitions of ``failures``, which take turns."""
     if not failures:
         return list(tasks)
-    # One run stands for each combination of the user's options.
+    # One run stands for each combination of the user's options.  A retry takes those options from
+    # it, and the rest from the old failure.
     runs = (task for task in tasks if not task.is_startup_check)
     models = list({(task.matrix, repr(task.fixed)): task for task in runs}.values())
 

@@ -66,6 +66,7 @@ def recovery_windows(history: History, faults: Iterable[FaultWindow]) -> list[tu
 
         since_ns = ended_ns
         if len(rivals) > 1:
+            # If n0 last answers at 9 s and n1 at 20 s, then n1 serves alone from 9 s on.
             alone_ns = sorted(rivals.values())[-2]
             reunited_ns = _reunited_ns(rivals, ops, sources, since_ns=ended_ns)
             # The final reads are made after the system has settled, so they always count.

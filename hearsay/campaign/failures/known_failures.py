@@ -273,7 +273,8 @@ def _fault_aliases(fault: str, requested: Collection[str]) -> Iterator[str]:
         kind for kind in kinds if kind == without_variant(fault) or is_default_variant(kind)
     )
 
-    # A journal does not say that a kill is part of "kill:loop", so that counts only if it must be.
+    # A journal does not say that a kill is part of "kill:loop".  It counts as one under --faults
+    # kill:loop, but not under --faults kill,kill:loop, where it may be either.
     if len(sources := {fault, *kinds}.intersection(requested)) == 1:
         yield from sources
 

@@ -49,7 +49,8 @@ def durations_for(
     available_s = seconds_left - LIVE_OVERHEAD_S
     durations: dict[str, float] = {}
 
-    # A fault waits for a majority by itself, but for the standby of a pair only --failover-time.
+    # If a pair of primary and standby loses a node, no majority is left, so the fault waits only
+    # --failover-time for the takeover.  A slow standby needs a longer one.
     # Until each way of losing the leader has been measured, the standby gets the whole limit.
     standby_s = 2 * slowest_s
     if not is_known:
@@ -68,7 +69,8 @@ def durations_for(
 
     wanted_s = FAILOVERS_PER_RUN * slowest_s
     if may_lengthen and wanted_s > options.time_s:
-        # A run without room for one failover is of no use, and so had better not fit.
+        # A run without room for one failover is of no use.  So it gets that room even if too little
+        # time is left, and the coordinator then skips it.
         time_s = max(min(wanted_s, available_s / 2), slowest_s, options.time_s)
         durations["time_s"] = float(math.ceil(time_s))
     return durations

@@ -54,7 +54,8 @@ class Choices(Struct, frozen=True, kw_only=True):
         conflicts: Pairs of values that no run can have together.
         tuning: The settings whose variants leave the system's guarantee as it is.
         contended: The workloads that can be told how many keys to use.
-        burst_clients: The number of clients in runs with bursts; 0 for the usual one.
+        burst_clients: The most clients for a profile that asks for a crowd; 0 if no run gets more
+            than the usual number.
         knows_leader: True if the system can say which node leads.
         shares_nodes: True if the nodes run elsewhere, so that two runs would interfere.
         left_out: What is never tried, by the reason for that.
@@ -77,7 +78,11 @@ class Choices(Struct, frozen=True, kw_only=True):
     forbidden: tuple[str, ...] = ()
 
     def listed_as(self, name: str) -> str:
-        """Return the kind of the variant ``name`` if ``kinds`` has it only there; else ``name``."""
+        """Return the name under which ``kinds`` has the fault ``name``.
+
+        A variant such as "partition:isolate" may have no key of its own, and only be among the
+        names in ``kinds["partition"]``.  The result is then "partition".
+        """
         kind = without_variant(name)
         return kind if name not in self.kinds and name in self.kinds.get(kind, ()) else name
 

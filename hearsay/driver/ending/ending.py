@@ -179,6 +179,7 @@ class Ending:
             return
         if self._options.has_final_check:
             return  # The check is to be made once, and fails if it comes too early.
+        # Some workloads give the nodes a *quiet period* without calls, in which they must converge.
         if self._options.final_pause and not recovery.lacks_service.get("reads"):
             return  # A read could repair what the quiet period is to bring out.
 
@@ -222,7 +223,11 @@ class Ending:
         yield from self._final_reads.read()
 
     def _test_recovery(self, *, only_kinds: bool) -> Waiting:
-        """Go on with the workload, gently, until ``RecoveryTracker`` awaits no more calls."""
+        """Go on with the workload, gently, until ``RecoveryTracker`` awaits no more calls.
+
+        With ``only_kinds``, stop once each kind of call is served at enough nodes, and ignore
+        single keys and failure rates.
+        """
         state, limit, recovery = self._state, self.limit, self._recovery
         limit.begin_writes()
         calls = self._begin_recovery_calls(Phase.RECOVERING, limit.deadline)

@@ -70,6 +70,7 @@ class FailureRates:
 
     def record(self, kind: str, node: int, attempt: Attempt, *, is_before: bool) -> None:
         """Record a call that was made before the first fault, or else after healing."""
+        # Before the first success there is no list, so the failures of a starting node are dropped.
         attempts = self._since_success.get((kind, node, is_before), [])
         attempts.append(attempt)
         if attempt.has_failed:

@@ -75,7 +75,8 @@ class FinalReads:
     def read(self) -> Waiting:
         """Make rounds of reads while some are not served, or while they lack a write."""
         state = self._state
-        # A first round is quick, unless the verdict may depend on it.
+        # A *thorough* round gives each call more time, and needs more empty answers before it ends.
+        # Repeated rounds always are, and the first only if the verdict may depend on it.
         is_thorough = self._is_last and not self._limit.is_missed
         has_lagged = False
         while True:
@@ -126,7 +127,7 @@ class FinalReads:
                 self._processes.reopen_all(first_node=first_node)
             yield from self._read_at_current_nodes(is_thorough=is_thorough)
 
-        if options.is_burst:
+        if options.is_overload:
             self._processes.replace_clients(in_use_since=self._round_began, now=state.now)
 
     def _is_futile(self) -> bool:

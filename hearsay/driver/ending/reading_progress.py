@@ -49,7 +49,10 @@ class ReadingProgress:
     deadline: Nanos
     _seen: dict[_Source, set[Hashable]] = field(default_factory=dict)
     _ends: dict[_Source, int] = field(default_factory=dict)
-    """The earliest position at which a dequeue or a poll has found nothing."""
+    """The earliest position at which a dequeue or a poll has found nothing.
+
+    In a log, a position is an offset.  In a queue, it is the number of an operation.
+    """
     _delivered: dict[_Source, int] = field(default_factory=dict)
     """The latest position from which one has delivered something."""
 

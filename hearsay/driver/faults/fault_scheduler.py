@@ -36,7 +36,8 @@ class FaultScheduler:
     Attributes:
         start: The start of the run, from which ``queue`` and the pacing count.  All other times are
             those of the driver's clock.
-        injection_steps: How often an ``Inject`` has been issued or confirmed.
+        injection_steps: How often an ``Inject`` has been issued or confirmed.  By this, generators
+            notice both the start and the end of an injection.
         undo_count: How often an ``Undo`` has been issued.
     """
 
@@ -179,7 +180,8 @@ class FaultScheduler:
         self._stalls.record_event(ended)
         self.progress.record_step(next_op, now - self.start)
 
-        # The nodes share a database, so the isolated leader went on serving: that was no stall.
+        # Suppose that the nodes share a database, so that an isolated leader goes on serving.  Its
+        # answers do not count, which looks like a stall, and would stop all further faults.
         if self._pacer is not None and took_effect is False:
             self._pacer.forget_stall()
 
@@ -225,6 +227,10 @@ class FaultScheduler:
             self._outbox.journal(Note(time=now, text=text, topic="untried-faults"))
 
     def _take_paced_step(self, step: PacedStep, now: Nanos) -> None:
+        """End a fault, or queue one that the pacer has released, so that it is injected next.
+
+        So ``queue.faults`` has the actual times, and ``_faults`` the planned ones.
+        """
         if step.is_injection:
             self.queue.add(replace(self._faults[step.fault_index], at=Nanos(now - self.start)))
         else:
@@ -246,7 +252,9 @@ class FaultScheduler:
             return
 
         fault = self._faults[number]
-        if fault.trigger is not None:  # Events come just when the nemesis is busy.
+        # An event such as a restart comes during the ``Undo`` that causes it, so its fault must
+        # wait.  That wait should neither shorten the fault nor get it skipped.
+        if fault.trigger is not None:
             at = Nanos(min(now - self.start, at + SHIFT_MAX))
         if now >= self.start + at + (fault.duration or LATENESS_MAX):
             self.record_miss(number, "was skipped, because the previous fault took too long", now)

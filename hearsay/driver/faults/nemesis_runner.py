@@ -185,7 +185,8 @@ class NemesisRunner:
             )
         else:
             undone = self._injected.pop(number)
-            # An operation such as a transfer has never held its node.
+            # The target ``Released()`` means these nodes.  An instantaneous fault that stops no
+            # node, such as a transfer, leaves them as they are.
             if self._schedule.steps[number].duration_ns or isinstance(undone.fault, StopFault):
                 self._released = undone.nodes
             self._apply_effects(

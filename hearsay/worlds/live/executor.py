@@ -167,6 +167,7 @@ class LiveRun(RunListener):
                 client.abandon()
             closing = (client.close() for client in self._clients.values())
             await asyncio.gather(*closing, *self._closing, return_exceptions=True)
+        # Any other reason means that one of Hearsay's own generators has raised an error.
         is_expected = self._abort_reason in self._interrupts or self._driver.user_error is not None
         if self._abort_reason is not None and not is_expected:
             raise EnvironmentFailure(
@@ -186,7 +187,11 @@ class LiveRun(RunListener):
         self.interrupt("interrupted")
 
     def preempt(self, work: Callable[[], Awaitable[None]]) -> None:
-        """Begin and end no more calls or faults, but await ``work``, which must raise."""
+        """Begin and end no more calls or faults, but await ``work``, which must raise.
+
+        This serves ``replay --until --exec``.  The exception carries the command's output, and
+        leaves the run without healing or final reads.
+        """
         self._preemption = work
         self._wakeup.set()
 
@@ -362,7 +367,8 @@ class LiveRun(RunListener):
     def _on_completion(
         self, process: ProcessId, call: Call, sent_ns: int, outcome: Outcome, at_ns: int
     ) -> None:
-        # Of a transaction, only the steps that change something have no answer.
+        # An acknowledged write shows that the node has recovered from a disk fault.  Of the steps
+        # of a transaction, only the writes have no answer.
         steps = len(call.micro) if type(call) is Txn else 1
         if type(outcome) is Ok and len(outcome.values) < steps and process in self._clients:
             self._system.disks.record_ack(NodeId(self._clients[process].last_node), sent_ns)

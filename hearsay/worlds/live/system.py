@@ -424,7 +424,8 @@ class LiveSystem:
 
     def _leader_for(self, own: str) -> str:
         """Return the node that a client of the node ``own`` takes for the leader."""
-        # Both sides of a fault need calls: one to move on, and the other to show stale answers.
+        # Suppose that the leader n0 is cut off.  Both sides need calls: the others to move on, and
+        # n0 to show stale answers.  So the clients of n0 stay with it for as long as it serves.
         cut_off = self._cut_off()
         if self._leader in cut_off:
             return own
@@ -499,7 +500,9 @@ class LiveSystem:
 
     async def probe_connectivity(self) -> str | None:
         """Say why some nodes are not in touch, or return ``None`` if all are."""
-        if self.nodes.crashed():  # That would be the answer for good.
+        # A crashed node never comes back, so every probe would fail.  Its death is journaled
+        # anyway.
+        if self.nodes.crashed():
             return None
         try:
             if overrides(self.guarded.system, "bootstrap") and not self._was_rebootstrapped:

@@ -43,7 +43,10 @@ class PlantedBug:
         return Parts(rules=self.rules, storage=self.storage)
 
     def planted(self) -> AbstractContextManager[None]:
-        """Return the context in which nodes run; in it, a bug can change more than ``parts``."""
+        """Return the context in which nodes run; in it, a bug can change more than ``parts``.
+
+        The zoo's mutants override this to patch code; the bugs here need only ``parts``.
+        """
         return nullcontext()
 
     def docstring_part(self, part: str) -> str:

@@ -235,6 +235,7 @@ async def _read_log(gateway: GatewayService) -> CallOutcome:
     raw = await gateway.log()
     if raw is None:
         return CallRefused("no node answers")
+    # The gateway returns only texts, without terms or indexes, so this stands for both.
     nowhere = LogIndex(0)
     entry = Entry(Term(0), nowhere, None, tuple(map(Raw, raw.texts)))
     return CallAnswered(LogEntries((entry,), nowhere, Compacted(nowhere, raw.first)))

@@ -146,6 +146,7 @@ class SimulatedDisk:
         return taken_bytes
 
     def free(self, size_bytes: int) -> None:
+        # A plain ``Full`` disk gives no room back; one with ``reclaims`` does.
         if self.room_bytes is not None and not self._has(Full()):
             self.room_bytes += size_bytes
 

@@ -81,6 +81,8 @@ class File:
         return File(left)
 
     def _surviving_ranges(self, rng: random.Random, torn: Tearing) -> Iterator[tuple[int, int]]:
+        # Of the unsynced data, False keeps nothing, "prefix" the start of each write, and "sectors"
+        # random sectors.  True leaves the choice to chance.
         how = rng.choice(("prefix", "sectors", "all")) if torn is True else torn
         for start, end in self._dirty:
             if how == "sectors":

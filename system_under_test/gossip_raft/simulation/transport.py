@@ -94,7 +94,12 @@ class Switchboard:
             self.network.send(message)
 
     def deliver(self, message: Message) -> None:
-        """Pass on a message that has crossed the network."""
+        """Pass on a message that has crossed the network.
+
+        A request is served, or fails if its target is down.  A reply completes its call, unless its
+        channel was closed.  A reply whose call has already ended is *stray*: a node still gets it,
+        but a client does not.
+        """
         server = self.servers.get(message.target)
         if type(message.body) not in REPLIES:
             if server is None:
@@ -117,7 +122,10 @@ class Switchboard:
             self._submit(call.caller, lambda: _fail(call.reply, code))
 
     def confirm(self, request: Message) -> None:
-        """End the call that carries ``request`` with a reply that has no content."""
+        """End the call that carries ``request`` with a reply that has no content.
+
+        Only ``AckEntries`` has such a reply, and it bypasses the faulty network.
+        """
         if (call := self.call_of(request)) is not None:
             self._submit(call.caller, lambda: _complete(call.reply, None))
 

@@ -102,6 +102,7 @@ class GuardedClient(OperationClient):
         self._attributes: Mapping[str, object] = {}
         """The latest client's attributes; once it is closed, only what ``last_node`` needs."""
         self._class_last_node: object = None
+        """The attribute ``asked`` of the client's class, if the instance does not set its own."""
         self._is_call_sent = False
         self._function = ""
         """The function of the latest call, such as "read"."""
@@ -300,6 +301,8 @@ class RoutedClient(OperationClient):
                 leaves its connections here, and the next process goes on with them.
         """
         self._pending_connections = pending_connections
+        # The node of the latest call, and the one that ``connect`` has chosen for the first; each
+        # is "" while there is none.
         self._current_node = self._first_node = ""
         self._system = system
         self._nodes = nodes

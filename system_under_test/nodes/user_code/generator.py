@@ -106,7 +106,8 @@ class _GuardedGenerator:
                 )
 
     def update(self, completion: Completion) -> Generator:
-        # That generator runs no code of the user, which saves two switches of threads.
+        # The ``update`` of that wrapper runs no code of the user, so it needs no watchdog.  That
+        # saves two switches of threads.
         if isinstance(self.inner, Cautious) and isinstance(self.inner.inner, Calls):
             return self.wrap(self.inner.update(completion))
         return self.wrap(self.call_user_code(self.inner.update, completion))

@@ -137,7 +137,10 @@ class GuardedSystem:
         return self.programs.first is not None
 
     def require_program_answer(self) -> None:
-        """Raise ``UserCodeFailed`` if client programs ran, but answered no call."""
+        """Raise ``UserCodeFailed`` if client programs ran, but answered no call.
+
+        A program has answered if it has printed any outcome, even a failure.
+        """
         first = self.programs.first
         if first is not None and not self.has_answered and not self.programs.has_answer:
             raise UserCodeFailed(
@@ -482,6 +485,9 @@ class GuardedSystem:
 
     async def _query_typed(self, method: Callable[..., Any], kind: Any, *arguments: object) -> Any:
         """Return an answer of this ``kind``, or the text of an error of the user's driver.
+
+        For ``unsettled`` and ``indispensable``, a text means "no, because", so an error such as
+        "connection refused" serves as that reason.
 
         Raises:
             UserCodeFailed: The method timed out, has a bug, or returned something else.

@@ -188,6 +188,7 @@ class UserLoop:
             self._call(job, self._chain.waiting)
 
     def _call(self, job: Job, waiting: Sized = ()) -> None:
+        """Run ``job``; ``waiting`` is the live queue of its ``WakeChain``, if it is in one."""
         try:
             if job.host is not None:
                 set_host(job.host)

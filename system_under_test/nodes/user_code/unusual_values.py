@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import mmap
 from collections.abc import Iterable, Iterator
 from enum import Enum
 from typing import Final
@@ -26,23 +25,21 @@ class UnusualKind(Enum):
     WHOLE_FLOAT = "a whole float"
 
 
-_FLAG_INDEXES: Final[dict[object, int]] = {
-    kind: index for index, kind in enumerate((*UnusualKind, *SentValue))
-}
-
-
 class SentKinds:
-    """The unusual kinds of values that calls have sent or stored so far; shared across forks."""
+    """The kinds of values that calls have sent or stored so far.
+
+    Besides the unusual kinds, it has the ``SentValue`` kinds: a scalar, an element or a list.  From
+    those, Hearsay infers which lists can be answers if the workload declares no shape.
+    """
 
     def __init__(self) -> None:
-        self._flags = mmap.mmap(-1, len(_FLAG_INDEXES))
+        self._kinds: set[UnusualKind | SentValue] = set()
 
     def __contains__(self, kind: object) -> bool:
-        return bool(self._flags[_FLAG_INDEXES[kind]])
+        return kind in self._kinds
 
     def record(self, call: Call) -> None:
-        for sent in sent_value_kinds(call):
-            self._flags[_FLAG_INDEXES[sent]] = 1
+        self._kinds.update(sent_value_kinds(call))
 
         # This runs for every call. Most have only integers and a key like "k1", and return here.
         if isinstance(call, Struct):
@@ -51,8 +48,7 @@ class SentKinds:
                     break
             else:
                 return
-        for kind, _ in find_unusual((call,)):
-            self._flags[_FLAG_INDEXES[kind]] = 1
+        self._kinds.update(kind for kind, _ in find_unusual((call,)))
 
 
 def find_unusual(values: Iterable[object]) -> Iterator[tuple[UnusualKind, object]]:  # noqa: C901  It is a flat match.

@@ -207,7 +207,10 @@ class ChildProcess:
         self._expects_exit = True
 
     def reject(self, reason: str) -> None:
-        """Kill the process as if it had crashed; ``reason`` says why, after its name."""
+        """Kill the process as if it had crashed; ``reason`` says why, after its name.
+
+        For example, a Maelstrom node does not answer ``init`` in time.
+        """
         self._kill_reason = reason
         if self.running:
             with suppress(ProcessLookupError):

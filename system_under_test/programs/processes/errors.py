@@ -54,4 +54,8 @@ class NotReady(ProcessFailed):
 
 
 class HarnessInterference(LiveError):
-    """A process did not start, and the way in which we run it may be the cause."""
+    """A process did not start, and the way in which we run it may be the cause.
+
+    For example, a signal interrupts a system call that waits for the supervisor, and the node fails
+    at its first start on an EINTR that it would otherwise never see.
+    """

@@ -54,7 +54,11 @@ def install_filter(channel: int, program: bytes) -> None:
 
 
 def send_final_call() -> None:
-    """Make a last trapped call, which shows the supervisor whether it has missed the one before."""
+    """Make a last trapped call, which shows the supervisor whether it has missed the one before.
+
+    The kernel numbers the trapped calls, and silently drops one that a signal interrupts in the
+    queue.  The supervisor notices that only by a gap before the next call, so this supplies one.
+    """
     with contextlib.suppress(OSError):  # There is no such operation.
         call_libc("syscall", native_architecture().numbers["seccomp"], FINAL_CALL, 0, 0)
 

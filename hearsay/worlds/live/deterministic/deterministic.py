@@ -120,7 +120,8 @@ def _guest_request(
 ) -> GuestRequest:
     record = run.read_record()
     system = record.system_place or record.options.system
-    # It must not matter whether the schedule was planned or read: planning leaves notes.
+    # A run that plans its faults journals what it has left out, and its replay would not.  So both
+    # are told that they have a schedule file.  Inside, it is an ordinary live run.
     normalized = {"deterministic": False, "machine": {}, "schedule": run.schedule.name}
     options = structs.replace(record.options, branches={}, faults_until_ns=None)  # See ``Branch``.
     return GuestRequest(

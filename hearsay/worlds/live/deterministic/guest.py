@@ -91,6 +91,11 @@ class _ExecFinished(Exception):
 
 
 def guest_main(argument: str) -> Incomplete | tuple[str, int | None] | None:
+    """Make the run that ``argument``, a ``GuestRequest`` in JSON, asks for.
+
+    Return ``None`` if it is complete, and ``Incomplete`` if it has ended early.  After ``--exec``,
+    return the command's output and its exit code, which is ``None`` if it has timed out.
+    """
     request = msgspec.json.decode(argument, type=GuestRequest)
     schedule = schedules.decode(request.schedule.encode())
     plan = replace(resolve(request.options, schedule), images=request.images)

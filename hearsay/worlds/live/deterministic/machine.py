@@ -97,7 +97,8 @@ class MachineJob(Struct, frozen=True, kw_only=True):
         function: Its name, as "module:name".  It gets ``argument``, and may ``send_to_host`` what
             happens.
         interrupt_ns: The function gets SIGINT then.
-        until_ns: The files are copied out then, and the machine stops, unless it ``lingers``.
+        until_ns: The files are copied out then, and the machine stops.  If it ``lingers``, it first
+            waits for the command of ``--exec``.
     """
 
     function: str

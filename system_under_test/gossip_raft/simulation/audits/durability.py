@@ -103,6 +103,7 @@ class DurabilityAudit:
                 state.log.base,
                 state.log.last,
                 state.snapshot,
+                # The stored commit index may lag behind the one in memory, but must not lead.
                 min(state.known_commit_index, hard.commit),
             ),
         )
@@ -255,7 +256,10 @@ def _derived(node: Node) -> dict[str, object]:
 
 
 def _kind_of(persist: Persist, before: DurableState) -> Hashable:
-    """Return which parts of the durable state a write changes."""
+    """Return which parts of the durable state a write changes.
+
+    The result is only a key, so that each rare kind of write gets trial restarts of its own.
+    """
     hard, old = persist.hard, before.hard
     commands = (command for entry in persist.entries for command in entry.commands)
     return (

@@ -31,6 +31,8 @@ class ElectionAudit(NodeAudit):
     def __init__(self, view: NodeView, gossip: GossipAudit) -> None:
         super().__init__(view)
         self._gossip = gossip
+        # A node that has never sent gossip cannot have answered a heartbeat, and so has promised no
+        # leader to keep quiet.
         has_run = self.state.id in self.auditor.latest_records
         self._promised_at = self.state.now if has_run else None
         """The time of the last promise to a leader; a restart counts as one (PROTOCOL D7)."""

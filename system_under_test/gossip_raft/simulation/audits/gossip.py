@@ -135,8 +135,8 @@ class GossipAudit(NodeAudit):
     def _check_held(self, node: NodeId) -> None:
         newest, held = self.records[node], self.view.node.records.get(node)
         # A change of the membership makes the node drop the records of those who have joined.
-        has_joined = self.state.membership is not self.view.before.membership
-        if held is not newest and held != newest and not has_joined:
+        is_reconfigured = self.state.membership is not self.view.before.membership
+        if held is not newest and held != newest and not is_reconfigured:
             raise Broken(
                 Audit.GOSSIP_MERGE,
                 f"does not hold the newest record of {node} that it has received:"

@@ -31,6 +31,7 @@ class _Leadership:
         heartbeats: The time of each heartbeat, by its ID.
         answered: The ID of the newest heartbeat that each peer has answered in this term.
         promised_at: The time of the newest heartbeat that each peer has answered in this term.
+            With that answer it *promises* neither to vote nor to campaign for an election time-out.
         contact_at: The last time that each peer has shown that it hears the leader.
         checked_since: The time from which the leader has had a chance to hear its present voters.
         log_ends: The index of the log's last entry from each time on.

@@ -133,6 +133,7 @@ class ProcessAuditor:
         is_member = message.source in view.peers
         if is_member or type(message.body) not in CLIENT_REQUESTS:
             view.seen_term = max([message.term, *[record.term for record in message.gossip]])
+            # The step is over, so a node that has heeded a non-member has adopted its term by now.
             view.is_accepted = is_member or self.node.state.term >= view.seen_term
         for on_message in self._on_message:
             on_message(message)
@@ -155,6 +156,8 @@ class ProcessAuditor:
 
     def after_ready(self, ready: Ready) -> None:
         messages = ready.messages
+        # The first messages were audited in the steps that made them; ``take_ready`` has added the
+        # rest.
         unseen = messages[self._sends_seen :]
         self._end_step([(message.target, message.request, message.body) for message in unseen])
         self._host.on_ready(ready)

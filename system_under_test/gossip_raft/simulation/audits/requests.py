@@ -102,6 +102,8 @@ class RequestAudit(NodeAudit):
                 problem = difference(self.view.body, body, "request")
                 raise Broken(Audit.SESSIONS, f"changed a write as it forwarded it: {problem}")
             forwarded = self._pop_write(body.session, Forwarded(self.state.id)).message
+            # A write may be forwarded only as it arrives, and only from a client.  If n1 forwards
+            # it to n2, which does not lead, n2 must refuse it, or it could go round in a loop.
             if forwarded is not self.view.message or forwarded.source in self.view.peers:
                 raise Broken(
                     Audit.ANSWERS, "forwarded a write that was forwarded or accepted before"
@@ -137,7 +139,10 @@ class RequestAudit(NodeAudit):
                 raise Broken(Audit.REFUSALS, f"lets more than {limit} of {kind.__name__} wait")
 
     def _pop_write(self, session: Session, answer: Body) -> _Request:
-        """Remove a write of ``session`` that may be forwarded; prefer one that has just come."""
+        """Remove a write of ``session`` that may be forwarded; prefer one that has just come.
+
+        Its answer names only the session, and after a retry several copies of the write may wait.
+        """
         writes = [
             key
             for key, waiting in self._waiting.items()

@@ -297,7 +297,7 @@ def test_an_empty_answer_proves_no_loss_if_the_node_delivers_more_later() -> Non
 
 
 def test_the_many_clients_of_a_burst_are_journaled_for_the_main_phase_and_the_final_reads() -> None:
-    run = short_run(is_burst=True).run()
+    run = short_run(is_overload=True).run()
     starts = [event.since for event in events_of(run, Interference)]
     assert starts == [0, lag_check(run).last_reads_from]
 
