@@ -12,6 +12,10 @@ A delete writes nil, so each read of nil is such a read. A delete may also leave
 own: in most databases it does nothing if it finds no row, and then it conflicts with nobody. Such
 an *idle* delete is just a read of nil. A delete is certainly not idle if its transaction read a
 value there, and it may be left out if its transaction read nil. Otherwise it is *blind*.
+
+In the code, a *step* is a micro-operation, which is one read or write inside a transaction. A
+*version* is a number for one value of one key, so equal writes share a version until
+``Ambiguity.resolve`` gives each its own.
 """
 
 from __future__ import annotations
@@ -45,7 +49,8 @@ EFFECTIVE: Final = -3
 Decisions: TypeAlias = Mapping[int, int]
 """Decisions about which write a read saw, where several wrote the same value.
 
-The key is an index into ``Ambiguity.choices``; the value is the write (a micro-operation).
+The key is an index into ``Ambiguity.choices``; the value is the write (a micro-operation), or
+``INITIAL_WRITER``. For a blind delete it may also be ``EFFECTIVE``.
 """
 
 
@@ -109,6 +114,8 @@ class Ambiguity:
         if not guesses or not is_valid(decided):
             return None
 
+        # The history is valid with none of the guesses, and invalid with all. If it is valid with
+        # the first three but not with four, ``first_bad`` is 3, the index of the fourth.
         counts = range(1, len(guesses))
         first_bad = bisect_left(counts, True, key=lambda count: not is_valid(with_guesses(count)))
         i, _ = guesses[first_bad]
@@ -299,6 +306,7 @@ class _Delete(NamedTuple):
 
 
 def _maybe_idle_deletes(inferred: Inferred, write_ops: Int64s) -> Iterator[_Delete]:
+    """Yield the deletes among ``write_ops`` that may have found no row."""
     columns, writes = inferred.columns, inferred.writes
     for delete in write_ops[writes.final[write_ops] == 1].tolist():
         txn, key = writes.txn_of[delete], columns.key[delete]
@@ -356,7 +364,12 @@ def _writers(
 def _sources(
     columns: TxnColumns, txn_of: Int32s, step: int, write_ops: list[int], version: int
 ) -> tuple[int, ...]:
-    """Return where ``step`` may have found ``version``, which ``write_ops`` wrote; see above."""
+    """Return the writes in which ``step`` may have found ``version``, the likeliest first.
+
+    ``write_ops`` has all writes of that version, in the order in which they completed. Those of the
+    step's own transaction are left out. The result includes ``INITIAL_WRITER`` if the key began
+    with this value.
+    """
     own = txn_of[step]
     ended_ns = int(columns.completed[own])
     if len(write_ops) > 2 * _CANDIDATES_PER_SIDE_MAX:

@@ -1,4 +1,9 @@
-"""Turn the anomalies found among transactions into explanations that name the operations."""
+"""Turn the anomalies found among transactions into explanations that name the operations.
+
+Transactions are numbered by their *row* in ``TxnColumns``, the history as arrays. A *version* is a
+number for one value of one key; -1 is the state before all writes. An edge from A to B says that A
+must precede B: B overwrote A's write (ww), B read it (wr), or A missed B's write (rw).
+"""
 
 from __future__ import annotations
 
@@ -119,8 +124,10 @@ class Finding:
             line of explanation for each edge.
         alternatives: If two writes fit in neither order, the cycle that each order would create.
         elements: The printed elements of a list that are missing or differ.
-        is_example: True if it shows one of several choices of the writes that reads saw.
-        given: What the proof needs besides ``txns``, if anything; see ``Anomaly.given``.
+        is_example: True if values were written twice, and the finding assumes which of those
+            writes each read saw. Any other assumption leads to an anomaly as well.
+        given: A phrase for what the proof needs besides ``txns``, such as the reads of other
+            transactions; empty if ``txns`` prove the anomaly by themselves.
     """
 
     kind: str
@@ -297,6 +304,8 @@ def find_vanishing_txns(
     """
     columns = inferred.columns
     cyclic = dict.fromkeys(rows)
+    # A fractured read ends with the wr edge by which the reader saw the writer, and the rw edge by
+    # which it missed it. Index them by the former, and by the key that was missed.
     fractured = {(f.steps[-2], f.steps[-1].key): f for f in known if f.kind == "fractured-read"}
 
     for row in cyclic:
@@ -441,7 +450,12 @@ class _ReadFindings:
         *versions: int,
         other_action: str = "",
     ) -> Finding:
-        """Return a finding; the actions follow the names of ``rows[0]`` and ``rows[1]``."""
+        """Return a finding about the read ``micro_op``: "T1 <action>, but T2<other_action>".
+
+        T1 is ``rows[0]``, and T2 is ``rows[1]`` if there is one. ``other_action`` begins with its
+        own space or comma. ``versions`` are the elements that must stay visible when a long list is
+        cut.
+        """
         description = f"T1 {action}"
         headline = f"{self._describer.processes(rows[0])} {action}"
         if len(rows) > 1:
@@ -661,7 +675,10 @@ def _lost_updates(inferred: Inferred, describer: TxnDescriber) -> Iterator[Findi
 
 
 def _key_and_version(columns: TxnColumns, slot: int) -> tuple[int, int]:
-    """Decode a slot (see ``common_jit``); the version of an initial state is -1."""
+    """Return the key and the version that a *slot* stands for.
+
+    Slots number all versions first, and then the initial state of each key, whose version is -1.
+    """
     version_count = len(columns.values)
     if slot >= version_count:
         return slot - version_count, -1

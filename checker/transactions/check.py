@@ -1,4 +1,14 @@
-"""Check which consistency models a history of transactions satisfies, as Elle does."""
+"""Check which consistency models a history of transactions satisfies, as Elle does.
+
+The check has three stages, all in ``_analyze_once``. It infers the dependencies between
+transactions from what they read. It looks for reads that are wrong by themselves, and for cycles of
+dependencies. Then, for each model that still stands, it searches for an order of the transactions
+that explains all reads.
+
+Two kinds of history need those stages more than once. If transactions scan, ``analyze_history``
+checks them with and without the rows that the scans did not find. If a value was written to a key
+twice, ``_AmbiguousAnalysis`` tries out which of the writes each read saw.
+"""
 
 from __future__ import annotations
 
@@ -252,7 +262,11 @@ def analyze_history(
 
 
 def _with_phantoms(items: TransactionResult, whole: TransactionResult) -> TransactionResult:
-    """Combine the results without and with the absent rows; only the latter has phantoms."""
+    """Combine two results, and name the anomalies that only ``whole`` has as phantoms.
+
+    In ``items``, a scan has read only the rows that it found. In ``whole``, it has also read nil
+    from every other key in its range.
+    """
     names = {kind: PHANTOM_NAMES.get(kind, kind) for kind in whole.kinds if kind not in items.kinds}
     phantoms = [finding for finding in whole.findings if finding.kind in names]
     findings = tuple(_renamed(finding, names[finding.kind]) for finding in phantoms)
@@ -298,6 +312,7 @@ def _with_findings(
 
 
 def _strongest(ruled_out: Iterable[str], answers: Mapping[str, Solution]) -> tuple[str, ...]:
+    """Return the strongest models that are neither ruled out nor left unproven by ``answers``."""
     unproven = [model for model, answer in answers.items() if answer is not Solution.ORDER]
     return strongest_without((*ruled_out, *unproven))
 
@@ -331,7 +346,18 @@ class _FailedTry(NamedTuple):
 
 
 class _AmbiguousAnalysis:
-    """Analyzes a history in which some reads may have seen any of several writes."""
+    """Analyzes a history in which some reads may have seen any of several writes.
+
+    A set of *decisions* says which write each of those reads saw. The history is valid if it is so
+    under one such set. ``result`` tries the cheapest way first:
+
+      1. Leave those reads out. An anomaly that remains is certain.
+      2. Guess all decisions at once, which is done only for registers.
+      3. Search through the combinations, for a limited number of tries.
+
+    A delete writes nil. It is *blind* if its transaction had not read the key, and then needs a
+    decision too: it may have been *idle*, which means that it found no row and wrote nothing.
+    """
 
     def __init__(
         self,
@@ -352,6 +378,7 @@ class _AmbiguousAnalysis:
         self._ambiguity = ambiguity_of(
             inferred,
             is_list_append=kind.is_list_append,
+            # Each row is a write, and a final read that began after it was confirmed.
             final_reads=self._before_final[:, 1],
             is_serial="repeatable-read" in needed,
         )
@@ -418,7 +445,10 @@ class _AmbiguousAnalysis:
         )
 
     def _guess(self) -> Decisions | TransactionResult | None:
-        """Return decisions that probably explain the registers, or the proof that none can."""
+        """Return decisions that probably explain the registers, or the proof that none can.
+
+        Return ``None`` if there is neither a guess nor a proof, so that the caller must search.
+        """
         if self._kind.is_list_append:
             return None
         if implied_by("strong-read-committed").issuperset(self._models):
@@ -558,6 +588,8 @@ def _analyze_once(
     without_order = [model for model, answer in answers.items() if answer is Solution.NO_ORDER]
 
     # After a violation, decide further models, so that the weakest broken one can be named.
+    # ``levels`` are the requested models without the order of clients, such as serializable for
+    # strict-serializable.
     levels = []
     is_invalid = bool(without_order) or not frozenset(broken).isdisjoint(models)
     if explain and is_invalid:

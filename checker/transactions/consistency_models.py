@@ -124,6 +124,8 @@ _WEAKEST_MODELS: Final = (
     "read-your-writes",
 )
 
+# The weakest models that forbid each anomaly, if it concerns only *items*: keys that were read by
+# name, or rows that a scan found. ``RULES_OUT`` adds the phantoms.
 _ITEM_RULES_OUT: Final[Mapping[str, tuple[str, ...]]] = MappingProxyType(
     {
         "garbage-read": _WEAKEST_MODELS,

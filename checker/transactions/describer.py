@@ -40,6 +40,11 @@ _ASSUMED: Final = " (assuming that each key is sequential or linearizable)"
 class TxnDescriber:
     """Describes the transactions of one history.
 
+    The methods take numbers from ``TxnColumns``, the history as arrays. A ``row`` is a transaction,
+    a ``micro_op`` one read or write in it, and a ``key`` an index into the names of keys. A
+    ``version`` is one value of one key, or -1 for the state before all writes. A ``step`` of a
+    cycle is an edge between two rows.
+
     Args:
         inferred: The history and its dependencies.
         is_list_append: True if reads return lists.

@@ -44,6 +44,9 @@ class _RegisterSession:
     """The versions of one register that a process has left behind by reading, and by writing.
 
     Each maps to the transaction that read or wrote a later version. The initial state is -1.
+
+    For example, T1 reads x -> 2, whose writer had read x -> 1. Then ``read`` maps the version of 1
+    and the initial state to T1, and a later read of either violates monotonic reads.
     """
 
     read: dict[int, int] = field(default_factory=dict)

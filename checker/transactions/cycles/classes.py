@@ -4,6 +4,10 @@ Walk along the cycle from an edge of a certain kind; the automaton says which ki
 Example: G-single begins with an rw edge and allows only ww and wr edges after it, so it has
 exactly one rw edge.
 
+An edge from A to B says that A must precede B: B overwrote A's write (ww), B read it (wr), A missed
+B's write (rw), one process ran A and then B (process), or A ended before B began (realtime). An
+edge may pass through *auxiliary* nodes, which are no transactions and leave the state as it is.
+
 Sources: Adya (1999), sections 3 and 4; G-nonadjacent, process and realtime variants after Elle;
 the patterns of causal and prefix consistency, read and update atomicity after Cerone, Bernardi &
 Gotsman (2015) and Cerone, Gotsman & Yang (2017).

@@ -6,6 +6,9 @@ linear time, from the strongly connected components of a graph derived for that 
 Only then is a short example searched for. Each class is defined by an automaton over the kinds of
 edges (``CycleClass``). The search goes breadth first over pairs (graph node, automaton state), so
 unlike a search over paths it never repeats work.
+
+The graph also has *auxiliary* nodes, which are no transactions and only let many dependencies share
+edges. A path A -rw-> auxiliary -> B is one rw dependency, and has length 1.
 """
 
 from __future__ import annotations
@@ -251,6 +254,8 @@ class _CycleSearch:
 
     def find_adya_cycles(self) -> None:
         """Find cycles of G0 to G2 and their variants, from the worst class to the mildest."""
+        # The classes that have been searched for. Once G1c is among them, G1c-process and
+        # G1c-realtime are skipped.
         settled: set[str] = set()
         for suffix in SUFFIXES:
             extras = EXTRA_EDGE_KINDS[suffix]
@@ -416,7 +421,8 @@ class _CycleSearch:
             done += work
             if vertex >= 0:
                 length_max = int(distance[vertex]) - 1
-                # Follow the parents back to the start; ``SearchTree`` says how they are packed.
+                # Follow the parents back to the start.  A vertex is ``node * states + state``, and
+                # its parent is ``edge * states + state``, with the state before that edge.
                 best = []
                 while (parent := int(parents[vertex])) >= 0:
                     best.append(parent // states)

@@ -50,6 +50,11 @@ def simplify_cycle(cycle: Cycle, columns: TxnColumns) -> Cycle:
     steps = cycle.steps
 
     def rank(index: int) -> tuple[bool, bool, int]:
+        """Rate the rotation that begins at ``index``; the highest is chosen.
+
+        It should end with an rw edge, or else with an order of clients. Among equals, the one that
+        begins with the earliest transaction wins.
+        """
         last = steps[index - 1]
         return last.kind == RW, last.kind in (PROCESS, REALTIME), -steps[index].src
 
@@ -85,6 +90,8 @@ def _shortcut(cycle: Cycle, columns: TxnColumns) -> Cycle | None:
     )
     ruled_out = frozenset(ruled_out_by([cycle.name]))
 
+    # In the cycle A -> B -> C -> D -> A, suppose that one process ran A and later C. The edge A ->
+    # C then skips one transaction, and the ``rest`` is C -> D -> A.
     for skipped in range(size - 2, 0, -1):
         for begin in range(size):
             end = (begin + skipped + 1) % size

@@ -1,4 +1,9 @@
-"""Types and helpers shared by the inference of dependencies from lists and from registers."""
+"""Types and helpers shared by the inference of dependencies from lists and from registers.
+
+A *version* is a number for one value of one key, and a *step* is one read or write inside a
+transaction. A *fan-out* is a group of dependencies in which each of several transactions precedes
+each of several others, as the readers of a version precede all who overwrote it.
+"""
 
 from __future__ import annotations
 
@@ -102,6 +107,7 @@ def graph_of(edges: EdgeList, txn_count: int) -> Graph:
 
 def with_fan_outs(graph: Graph, fan_outs: FanOuts) -> Graph:
     """Return ``graph`` with these many-to-many dependencies, in a linear number of edges."""
+    # ``link_fan_outs`` adds at most four edges for each target, and two for each source.
     edges = new_edges(4 * len(fan_outs.target_txn) + 2 * len(fan_outs.source_txn))
     node_count = sized(link_fan_outs, len(edges.src))(fan_outs, graph.node_count, edges)
     return replace(graph, node_count=node_count).with_edges(*_filled(edges))

@@ -55,7 +55,11 @@ def with_client_orders(inferred: Inferred) -> Graph:
 
 
 def _process_order(columns: TxnColumns, txns: Int64s) -> tuple[Int64s, Int64s]:
-    """Return the pairs of ``txns`` that follow each other in a session, as two arrays."""
+    """Return the pairs of ``txns`` that follow each other in a session, as two arrays.
+
+    A transaction follows the latest earlier one of the process ``columns.session[t]``. That is its
+    own process, unless the session has branched at a time-out.
+    """
     both = densify(np.append(columns.process[txns], columns.session[txns]))
     process, session = both.reshape(2, -1)
     previous = sized(previous_in_session, len(txns))(process, session, int(both.max(initial=0)) + 1)

@@ -85,6 +85,7 @@ def _dependencies(
     last_ok = np.where(appends.last_ok == appends.last_txn, -1, appends.last_ok)
     last = np.stack([appends.last_txn, last_ok])
     written_key = np.nonzero(last >= 0)[1].astype(np.int32)
+    # Each key is one group, in which every source precedes every target (an unseen append).
     fan_outs = FanOuts(
         source_group=np.append(steps.key[reads], written_key),
         source_txn=np.append(writes.txn_of[reads], last[last >= 0]),

@@ -5,6 +5,12 @@ known about the order of a key's versions. The initial state comes first. And if
 version A and then writes version B, A comes before B; every level from read committed up requires
 that. More is known if keys are assumed to be sequential or linearizable, or reads to be final
 (``KeyAssumptions``).
+
+A *version* is a number for one value of one key. A *slot* is anything that a read can see: with 10
+versions, slots 0 to 9 are those, and slot 10 + k is the initial state of key k.
+
+Example: A reads x -> 1 and writes x = 2, so version 1 precedes version 2. Then the writer of 1
+precedes A (ww), and so does every other reader of 1 (rw).
 """
 
 from __future__ import annotations
@@ -118,6 +124,7 @@ def _add_version_order_edges(
     slots = np.concatenate([replaced.earlier, assumed.earlier])
     later = np.concatenate([replaced.later, assumed.later])
     cyclic = _cyclic_keys(columns, slots, later) if len(assumed.earlier) else _NO_KEYS
+    # A pair that puts something before an initial state is a contradiction, and gives no edge.
     keep = later < versions
     keep[keep] = ~np.isin(columns.version_key[later[keep]], cyclic)
     # Keep all pairs of ``replaced``: a cycle among them is also a cycle of transactions.
@@ -146,6 +153,8 @@ def _add_version_order_edges(
         key=np.concatenate([columns.version_key, np.arange(keys, dtype=np.int32)]),
     )
     graph = with_fan_outs(inferred.graph, fan_outs)
+    # The ww edges so far are ``WW_INFERRED``, which count only from read committed up. Interleaved
+    # and assumed pairs get plain ww edges as well, which can form a G0.
     graph = _with_assumed(inferred, graph, _interleaved_pairs(inferred, slots, later), _NO_KEYS)
     graph = _with_assumed(inferred, graph, assumed, cyclic)
 
@@ -347,6 +356,8 @@ def _by_real_time(inferred: Inferred) -> Iterator[tuple[int, int]]:
     """
     invoked, completed = inferred.columns.invoked, inferred.columns.completed
     # For each key: the accesses that are still running, and the latest of those that have ended.
+    # If A ends, and then B begins and ends, only B stays in the frontier: a later access follows
+    # B, and thereby A.  If A and B overlap, both stay.
     waiting: dict[int, list[_KeyAccess]] = {}
     frontier: dict[int, list[_KeyAccess]] = {}
     for access in _key_accesses(inferred):

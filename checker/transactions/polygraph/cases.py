@@ -62,7 +62,11 @@ class Case:
 
 @dataclass(frozen=True, slots=True)
 class _Refutation:
-    """The proof that no order of commits has all the pairs ``conflict_set``."""
+    """The proof that no order of commits has all the pairs ``conflict_set``.
+
+    ``conflict_set`` has those of the fixed pairs on which the proof rests. ``cases`` is empty if
+    they contradict each other or the known order, so that no forbidden cycle was needed.
+    """
 
     conflict_set: frozenset[Pair]
     cases: tuple[Case, ...]
@@ -141,10 +145,12 @@ class CaseSearch:
             return None
 
         # The cycle goes away only if one of its assumptions is reversed, so try each that is free.
+        # The last transaction stands for the initial state, which no write can precede.
         initial = self._accesses.txn_count - 1
         assumptions = [pair for pair in dict.fromkeys(case.assumptions) if pair[0] != initial]
         conflict_set = {pair for pair in assumptions if pair in fixed}
         cases: tuple[Case, ...] = ()
+        # An assumption is implied if its reverse is impossible, and the proof need not state it.
         implied: set[Pair] = set()
         for first, second in (pair for pair in assumptions if pair not in fixed):
             reverse = self._refute((*fixed, (second, first)))
@@ -298,6 +304,7 @@ class CaseSearch:
         """Return pairs of writers such that the cycle arises in every order that has them all."""
         accesses = self._accesses
         pairs: list[Pair] = []
+        # For example, T1 -ww-> T2 -ww-> T3 on one key gives the single pair (T1, T3).
         run: CycleEdge | None = (
             None  # The step that began the last pair, while that may be extended.
         )

@@ -150,6 +150,7 @@ class ReachabilityMatrix:
         """
         position = other - first
         within = (position >= 0) & (position < 64 * reach.shape[1])
+        # Column c is bit ``c % 64`` of the word ``c // 64``.
         bits = reach[one[within], position[within] >> 6] & BIT[position[within] & 63]
         return bool(bits.any())
 
@@ -189,6 +190,7 @@ class VectorClocks:
         ``self.blocks()``.
         """
         accesses, chains = self._accesses, self._chains
+        # Two stable sorts rank the writers by key, then by chain, and then by number.
         by_chain = stable_argsort(chains.chain[accesses.writer])
         ranked = accesses.writer[by_chain[stable_argsort(accesses.key[by_chain])]]
         key_offset, chain = offsets(accesses.key, 0), chains.chain[ranked] - first
@@ -227,4 +229,5 @@ def read_atomic_overwrites(accesses: Accesses, process: Int64s | None) -> Iterat
 
 
 def _pairs(flat: Int32s) -> Pairs:
+    """Split the flat array A B A B of a JIT function into the As and the Bs."""
     return flat[::2], flat[1::2]

@@ -1,4 +1,10 @@
-"""Report that no order of transactions satisfies a model, with a few of them as evidence."""
+"""Report that no order of transactions satisfies a model, with a few of them as evidence.
+
+The history is first shrunk to transactions that have no order even by themselves. The proof then
+takes one of two forms. For a model in ``ORDER_SPECS``, such as serializability, it deduces that two
+writes fit in neither order. For one in ``FORBIDDEN_ANOMALY``, such as cursor stability, it lists
+*cases*: orders of the writes, each with the forbidden cycle that it would create.
+"""
 
 from __future__ import annotations
 

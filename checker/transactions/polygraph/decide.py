@@ -121,6 +121,9 @@ def without_client_order(model: str) -> str:
 class OrderSolver:
     """Decides whether the transactions can be ordered as a model demands, and caches the answers.
 
+    It assumes that the caller has already looked for forbidden cycles, and passes the models that
+    they rule out as ``broken``. So it answers ``ORDER`` at once for a model that cycles decide.
+
     Args:
         inferred: The history, with what was inferred from its reads and writes.
         graph: Its dependencies, with process and realtime edges.
@@ -229,6 +232,7 @@ class OrderSolver:
         )
 
     def _decide_cached(self, model: str) -> Solution:
+        """Decide a model of ``ORDER_SPECS``, unless an earlier answer implies the result."""
         if self._is_unsupported(model):
             return Solution.UNKNOWN
         for other, known in self.answers.items():

@@ -2,6 +2,9 @@
 
 If "A before B" would close a cycle, B comes before A. The edges of that order make more paths,
 which decide more pairs.
+
+A *polygraph* is a graph of what is known to precede what, together with the writes whose order is
+still open. Its first ``event_count`` nodes are *moments*: the starts and commits of transactions.
 """
 
 from __future__ import annotations
@@ -137,6 +140,9 @@ def _unordered_write_pairs(accesses: Accesses) -> Int32s:
     """
     entries = np.flatnonzero(~accesses.has_position).astype(np.int32)
     key = accesses.key[entries]
+    # For the example above, ``later`` is [2, 1, 0]: the number of writes after each on its key. So
+    # ``first`` is [0, 0, 1], the pairs of each write begin at [0, 2, 3], and ``second`` is [1, 2,
+    # 2].
     position = np.arange(len(entries))
     later = np.searchsorted(key, key, side="right") - position - 1
     first = np.repeat(position, later)

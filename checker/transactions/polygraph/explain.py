@@ -1,6 +1,10 @@
 """Prove in words that a small set of transactions fits no order.
 
 The proof finds two writes to one key, and shows that neither can have come before the other.
+
+Example: T1 and T2 both write x and y, and T3 reads x from T1 and y from T2. If T1 wrote x first, T3
+should have seen T2's x, because it saw T2's y. So T2 precedes T1, which is a *conclusion* that
+later steps may use. But by the same reasoning about y, T1 precedes T2.
 """
 
 from __future__ import annotations
@@ -43,7 +47,7 @@ class _Edge(NamedTuple):
     """One "precedes" step of a proof, which leads to ``dst``, a transaction's start or commit.
 
     Attributes:
-        why: The reason, in words.
+        why: The reason, in words; empty for the edge from a transaction's start to its commit.
         implies_visibility: True if the later transaction must see the earlier one's writes, as with
             wr and process edges.
         premises: The earlier conclusions that this step needs, as indices in
@@ -242,6 +246,7 @@ class ProofBuilder:
         if not found:
             return None
 
+        # Take the candidate with the shortest path.
         reader, closing, path = min(found, key=lambda candidate: len(candidate[2]))
         return _Refutation(
             path=tuple(edge for edge in path if edge.why),

@@ -3,6 +3,10 @@
 Trying one combination of writes after another (``Ambiguity.search``) works for a few such reads.
 But a run with deletes has thousands of reads of nil.  Wherever transactions read from snapshots,
 one order of their starts and commits settles them all: each saw the last write before its start.
+
+A read is *open* here if the order is left to decide which write it saw, and a *choice* is the
+number of that question in ``Ambiguity``. A delete is *blind* if its transaction had not read the
+key. Such a delete may have been *idle*: it found no row, and so wrote nothing.
 """
 
 from __future__ import annotations
@@ -74,6 +78,7 @@ class OpenReadSolver:
         inferred = replace(inferred, committed=committed)
         accesses = accesses_of(inferred, is_list_append=False)
         self._steps = _steps_behind(accesses, original, write_ops)
+        """The micro-operation of each write in ``accesses``, or ``INITIAL_WRITER``."""
 
         unsure_keys = columns.key[[ambiguity.blind[choice] for choice in left_out]]
         is_open = original.external[ambiguity.read] == 1
@@ -105,6 +110,7 @@ class OpenReadSolver:
         graph = with_client_orders(inferred)
         self._graph = polygraph(graph, spec.ignored_edges)
         self._fresh: Polygraph | None = None
+        """A stricter problem to try first, or ``None`` if the model demands real time anyway."""
         if REALTIME in spec.ignored_edges:
             # Without real time, a read may have seen a delete from long before or after, and the
             # search gets lost among those.  But most databases keep at least their writers in
@@ -137,6 +143,8 @@ class OpenReadSolver:
     def _last_writes(self, position: Int64s) -> Int64s:
         """Return the write that each open read sees if each moment u is at ``position[u]``."""
         graph, reads, size = self._graph, self._reads, len(position)
+        # Pack (key, position) into one number, so that one binary search finds the last write of a
+        # read's key before that read.
         written_at = (
             graph.accesses.key * np.int64(size) + position[graph.commit[graph.accesses.writer]]
         )

@@ -3,6 +3,12 @@
 A new edge that points backwards moves only nodes between its two ends (Marchetti-Spaccamela et
 al. 1996). Taking an edge back moves nothing, so the order remembers what earlier decisions
 achieved.
+
+A *known* edge follows from the history. An *assumed* edge follows from a decision of the search,
+and has that decision's number (a literal of the solver) as its *label*.
+
+Example: the order is A B C D, with the edge B -> C. The new edge D -> B points backwards. Either B
+and C move behind D, or D moves before B. The latter moves fewer nodes, and gives A D B C.
 """
 
 from __future__ import annotations
@@ -48,9 +54,13 @@ class IncrementalOrder:
         self._polygraph = polygraph
         nodes, accesses = polygraph.node_count, polygraph.accesses
         self._work = nodes + len(out.dst)
+        # The nodes visited so far, and the furthest position that a replay has reached. They only
+        # serve to estimate ``_work``, which decides whether the loops run compiled.
         self._visits = self._reached = 0
         self._forward = _side(out)
         self._backward = _side(adjacency(nodes, polygraph.dst, polygraph.src))
+        # A row holds the node that the edge leads to, its label, and the row of the next older edge
+        # out of the same node, or -1. The first ``_rows`` rows are in use.
         self._assumed = _unset(2, 3)  # Each edge has a row, and the next row has it reversed.
         self._rows = 0
 
@@ -71,6 +81,8 @@ class IncrementalOrder:
             current=_unset(int(accesses.key.max(initial=-1)) + 1),
             log=_unset(len(accesses.key), 3),
         )
+        # The positions before ``_replayed`` have been executed without a conflict, and have not
+        # moved since, so the next replay begins there.
         self._replayed = self._log_size = 0
 
     def first_conflict(self) -> tuple[int, int] | None:
@@ -78,6 +90,8 @@ class IncrementalOrder:
 
         Writes are apart if one is committed, and read by all its readers, before the other. If an
         open read r finds the wrong write before that, return that write and ``~r`` instead.
+
+        An *open read* is one that accepts any write of the value that it returned.
         """
         graph, first = self._polygraph, self._replayed
         self._replayed, self._log_size, one, other = sized(replay, self._work)(

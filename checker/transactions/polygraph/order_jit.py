@@ -1,6 +1,9 @@
 """JIT functions that keep the nodes of a graph in topological order, and replay transactions in it.
 
 The conventions of ``checker.transactions.common_jit`` apply.
+
+A *known* edge follows from the history. An *assumed* edge follows from a decision of the search,
+whose number is its *label*. An *open read* accepts any write of the value that it returned.
 """
 
 from __future__ import annotations

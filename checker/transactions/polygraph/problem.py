@@ -125,6 +125,7 @@ def accesses_of(inferred: Inferred, *, is_list_append: bool) -> Accesses:
     entry[np.flatnonzero(writes.repeated)] = -1
     reads = external_reads(inferred)
     empty = columns.seen_offset[reads + 1] == columns.seen_offset[reads]
+    # The appended 0 keeps the index valid if nothing was seen; ``empty`` discards that result.
     last = np.append(columns.seen, 0)[columns.seen_offset[reads + 1] - 1]
     found = entry[np.where(empty, versions + columns.key[reads], last)]
     reader = writes.txn_of[reads]
@@ -208,6 +209,7 @@ def polygraph_of(
     """
     kept = ~is_of_kinds(graph.kind, ignored_edges)
     # Keep edges out of auxiliary nodes only for the few keys that have a kept edge into one.
+    # The extra last element is for the key -1, which process and realtime edges have.
     continued = np.zeros(len(inferred.columns.keys) + 1, dtype=np.bool_)
     continued[graph.key[kept & (graph.kind != AUXILIARY) & (graph.dst >= graph.txn_count)]] = True
     kept &= (graph.kind != AUXILIARY) | continued[graph.key]
@@ -258,6 +260,7 @@ def _split_start_commit(polygraph: Polygraph, kind: UInt8s) -> Polygraph:
         event_count=2 * polygraph.event_count,
         begin=2 * polygraph.begin,
         commit=2 * polygraph.commit + 1,
+        # The edges above, the second copy of each auxiliary edge, and each start to its commit.
         src=np.concatenate([source, source[is_aux] + 1, 2 * polygraph.begin]).astype(np.int32),
         dst=np.concatenate([target, target[is_aux] + 1, 2 * polygraph.begin + 1]).astype(np.int32),
         priority=np.repeat(polygraph.priority, 2),

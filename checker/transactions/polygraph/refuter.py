@@ -36,6 +36,7 @@ class TransactionRefuter:
         columns = inferred.columns
         self._order_kind = spec.kind
         self._accesses = accesses = accesses_of(inferred, is_list_append=False)
+        # ``accesses`` adds a last transaction, which writes the initial state of every key.
         self._is_ok = np.append(columns.outcome == OK, True)
 
         # _read[u, v] says that v read from u; _visible[u, v] says that v must see the writes of u.
@@ -118,6 +119,7 @@ class TransactionRefuter:
         accesses = self._accesses
         index = np.full(accesses.txn_count, -1)
         index[part] = np.arange(len(part))
+        # A transaction of unknown outcome counts only if another one in ``part`` has read from it.
         took_effect = np.zeros(accesses.txn_count, dtype=np.bool_)
         took_effect[part] = self._is_ok[part] | self._read[np.ix_(part, part)].any(axis=1)
         is_made = took_effect[accesses.writer]
@@ -137,7 +139,10 @@ class TransactionRefuter:
 
 
 def _matches(numbers: Int32s, ascending: Int32s) -> tuple[Int64s, Int64s]:
-    """Return all pairs (i, j) with ``numbers[i] == ascending[j]``, as two arrays."""
+    """Return all pairs (i, j) with ``numbers[i] == ascending[j]``, as two arrays.
+
+    For example, [7, 5] and [5, 7, 7] give i = [0, 0, 1] and j = [1, 2, 0].
+    """
     end = np.searchsorted(ascending, numbers, side="right")
     count = end - np.searchsorted(ascending, numbers)
     i = np.repeat(np.arange(len(numbers)), count)

@@ -5,7 +5,12 @@ clash. It decides which of them came first, and moves transactions to suit. If a
 cycle, it learns that the decisions on this cycle exclude each other (``CdclSolver``). So only those
 pairs of writes are ever decided that the tentative order gets wrong.
 
-Open reads are treated alike. If T read nil, but the order puts the write W of a value right before
+A *literal* is the number of a statement such as "write a came before write b", and ``literal ^ 1``
+is its negation. A *clause* lists literals of which one must hold. A *moment* is the start or the
+commit of a transaction, and a node of the ``Polygraph``.
+
+An *open read* is one that may have seen any of several equal writes, and it is treated like a
+clash. If T read nil, but the order puts the write W of a value right before
 T, then either T comes before W, or one of the key's deletes comes between the two.
 """
 
@@ -146,6 +151,7 @@ class _OrderTheory:
         self._literals: dict[tuple[int, int], int] = {}
         self._read_clauses: dict[tuple[int, int], Clause] = {}
         self._edges: list[list[tuple[int, int]]] = []
+        """The edges that each literal adds to the order if it holds, indexed by the literal."""
 
     def violated_clause(self) -> Clause | None:
         """Return literals of which one must hold, although the tentative order has none of them."""
