@@ -1,4 +1,8 @@
-"""The three answers that an engine can give about one object's operations: yes, no, undecided."""
+"""The three answers that an engine can give about one object's operations: yes, no, undecided.
+
+An *engine* is one of the algorithms that decide linearizability. Some of them search through
+*configurations*: a state of the model, together with the operations that have taken effect so far.
+"""
 
 from __future__ import annotations
 
@@ -40,7 +44,7 @@ class DeadEnd:
 
     ``state`` describes the state, and ``reason`` says why ``SearchCounterexample.op`` cannot
     follow. ``order`` has the op indices of a linearization that leads there, if the search recorded
-    it. ``answer`` is that of ``Inconsistent``.
+    it. ``answer`` is what the model would have answered in this state, or "" if it does not say.
     """
 
     state: str

@@ -1,4 +1,9 @@
-"""Check linearizability during a run, and report the first violation as soon as it is certain."""
+"""Check linearizability during a run, and report the first violation as soon as it is certain.
+
+For example, a read returns 5 while a write of 5 is still in flight. If that write succeeds or times
+out, the read is fine; if it fails, the read is a violation. So the read waits in a queue until the
+write has its outcome, and only then goes to the search of its key.
+"""
 
 from __future__ import annotations
 
@@ -57,6 +62,7 @@ class LinearizabilityMonitor(Generic[State]):
         self._budget = budget
         self._keys: dict[str, _KeyState[State]] = {}
         self._in_flight: dict[ProcessId, tuple[int, Call, Nanos]] = {}
+        """The index, the call and the invocation time of each process's open call."""
         self._count = 0
         self._anomaly: Anomaly | None = None
         self._given_up: set[str] = set()

@@ -1,4 +1,10 @@
-"""Explain what is wrong with a single element of a set, list or queue."""
+"""Explain what is wrong with a single element of a set, list or queue.
+
+The model names what a call does to an element by a *token*. A call *offers* a token if it may bring
+that about, and *relies on* one if its answer needs it. For example, an enqueue of 3 offers ``("in",
+(int, 3))``, and a dequeue that returns 3 relies on that token and offers ``("out", (int, 3))``.
+Here ``(int, 3)`` is the element's ``value_key``.
+"""
 
 from __future__ import annotations
 

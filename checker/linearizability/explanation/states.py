@@ -3,6 +3,9 @@
 Nothing is known of the model but its ``step``, so leaving an operation out may itself make a
 violation. Making one indeterminate cannot: every order that was legal stays legal. The evidence is
 the first impossible answer, and those concurrent answers without which it would be possible.
+
+A *dead end* is a state that was possible just before that answer, with the model's reason why the
+answer does not fit it.
 """
 
 from __future__ import annotations
@@ -140,6 +143,7 @@ def _conflicting_ops(
     begun = [op for op in part.ops if op.invoked <= culprit.completed]
     unused_process = max(op.process for op in begun) + 1
     budget = budget.with_states_max(_STATES_MAX)
+    # One entry for each subset that was tried: whether its search came to a result.
     decided: list[bool] = []
 
     @cache
@@ -147,6 +151,8 @@ def _conflicting_ops(
         if len(decided) >= _SEARCHES_MAX or budget.deadline():
             decided.append(False)
             return False
+        # The answers that are not kept become unknown. Such an op never ends, so it also gets a
+        # process of its own, whose later ops need not wait for it.
         indeterminate = {op.index for op in overlapping} - {op.index for op in kept}
         ops = [
             replace_fields(

@@ -41,6 +41,7 @@ class _Addition(Struct, frozen=True, eq=False):
 
     @property
     def before(self) -> int:
+        """Return the sum just before the op; this means something only if ``after`` is known."""
         return (self.after or 0) - self.delta
 
 

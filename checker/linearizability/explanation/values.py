@@ -1,4 +1,9 @@
-"""Explain why a value that an operation found cannot have been there."""
+"""Explain why a value that an operation found cannot have been there.
+
+An op *sees* (or *needs*) the value that it finds in the register, and *installs* the one that it
+writes; a successful compare-and-set does both. The *sources* of an op are the writes that may have
+installed the value that it saw. The *evidence* is the few ops to which the violation was shrunk.
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,12 @@
-"""Choose which of a history's violations to explain, and turn them into anomalies."""
+"""Choose which of a history's violations to explain, and turn them into anomalies.
+
+A *symptom* is the kind of wrong answer that a client saw, such as a stale read or a lost write.
+Only the first flaw of the first few keys is explained in full, so the rest of the history is also
+searched for symptoms that those do not show.
+
+A ``GuardedModel`` wraps a model that a user wrote. Its violations are explained by its states
+alone.
+"""
 
 from __future__ import annotations
 

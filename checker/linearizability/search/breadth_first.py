@@ -341,6 +341,7 @@ class _Search(Generic[State]):
         if better.pending_reads & ~worse.pending_reads:
             return False
         # One subtraction compares all counters: it clears a guard bit where ``better`` used more.
+        # With counters of 4 bits, 1|001 - 0|001 = 1|000 keeps it, and 1|001 - 0|010 = 0|111 not.
         guards = self._guards
         return not better.used or ((worse.used | guards) - better.used) & guards == guards
 
@@ -401,9 +402,11 @@ class _Search(Generic[State]):
         return entry
 
     def _linearized(self, done: int, entry: _Entry) -> int:
+        """Return the bitmask of the open ops, mutators and observers, that have taken effect."""
         return done | (self._observers & ~entry.pending_reads)
 
     def _is_ready(self, bit: int, linearized: int) -> bool:
+        """Return whether the op ``bit`` need not wait for the previous op of its process."""
         before = self._predecessors.get(bit)
         return before is None or bool(linearized & before)
 

@@ -2,6 +2,9 @@
 
 If each call is a transaction, sequential consistency is serializability that keeps the order of
 each process. For example, ``cas x 1 -> 2: swapped`` becomes ``txn { read x; write x 2 } -> 1``.
+
+An op *needs* the value that it found in the register, and *installs* the one that it wrote. Each is
+``None`` if the op does no such thing.
 """
 
 from __future__ import annotations

@@ -6,6 +6,9 @@ Deciding it is NP-complete even when it is known which write every read saw (Gib
 But a linearizable history is sequentially consistent, and that is far easier to see. Registers and
 lists then go to the checker of transactions. For other models there is a plain search, which can
 decide some hundreds of operations.
+
+A *configuration* is a point of that search: how far each process has got, and the state of each
+key. A violation is then shrunk to a few operations, the *evidence*, by searching subsets of them.
 """
 
 from __future__ import annotations

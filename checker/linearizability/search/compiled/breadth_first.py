@@ -15,6 +15,16 @@ Rules 1 to 4 are those of the search in Python (``search/breadth_first.py``); th
 
 The JIT function can pause between any two rows and resume later: it keeps all its state in arrays,
 and computing a row's successors twice does no harm.
+
+A row is ``[state, done..., pending..., used...]``. Each answered op in flight has a *slot*: a bit
+in ``done`` if it may change the state (a *mutator*), or in ``pending`` if it only reads (an
+*observer*). Equal indeterminate ops share a *lane*, a 16-bit counter in ``used``. With ``words``
+words in each mask, slot s is in the word ``1 + (s >> 6)`` or ``1 + words + (s >> 6)``, and lane l
+is in ``1 + 2 * words + (l >> 2)``.
+
+The *frontier* has the rows that explain the events so far. When an op completes, they are copied to
+the *pool*, and extended there until they include that op. Those *goals* become the next frontier. A
+row's *trail* is the order of ops that led to it.
 """
 
 from __future__ import annotations

@@ -1,4 +1,10 @@
-"""Encode a model, and the operations on one object, as numbers."""
+"""Encode a model, and the operations on one object, as numbers.
+
+States are numbered, and so are the *kinds* of ops: those with the same call and answer are of one
+kind. Each kind gets a pair (need, put), the state that it requires and the one that it leaves. For
+a register, "cas 1 to 5" has the numbers of 1 and 5, a write needs ``ANY``, and a read puts ``ANY``.
+The put ``LOOKUP`` means that the next state depends on the current one, and comes from a table.
+"""
 
 from __future__ import annotations
 

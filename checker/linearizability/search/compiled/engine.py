@@ -2,6 +2,20 @@
 
 The JIT functions return to this module when they need more memory, or a state transition from the
 Python model.
+
+A *configuration* is a state of the model, together with the operations that have taken effect. The
+search keeps only a few of them (the *beam*), and saves them now and then as a *checkpoint*. Suppose
+that it gets stuck, with no configuration that explains the next answer, after it has dropped some:
+
+  1. It goes back 1 checkpoint, and tries again with a width of 64 instead of 16.
+  2. If it gets no further, it goes back 4 checkpoints with 256, then 16 with 1,024, and so on.
+  3. For a register, it also checks *excerpts*: short intervals around that answer. One that is
+     impossible from any initial value proves the violation.
+  4. At last it starts again from where it first dropped a configuration, with ever wider beams.
+
+In the arrays, a configuration is a *row*, the current ones are the *frontier*, and new ones are
+made in the *pool*. A *trail* is the order of ops that led to a row. ``_row_of`` and the answers use
+"row" in another sense: an op's position in ``Operations``.
 """
 
 from __future__ import annotations

@@ -2,6 +2,11 @@
 
 The package's docstring shows the layout of a row. "Rule 5" and the like are the pruning rules
 listed in ``breadth_first.py``.
+
+In short, ``row[0]`` is the state. Then come ``words`` words with a bit for each answered write in
+flight that has taken effect, and as many with a bit for each read that has not. An op's bit
+position is its *slot*. The rest of the row has the *lanes*: 16-bit counters, four to a word, of how
+many of some equal indeterminate ops have taken effect. ``window`` has the ops in flight.
 """
 
 from __future__ import annotations
@@ -118,6 +123,9 @@ def _is_dead_end(problem: Problem, window: Window, row: Int64s, overwritten: int
     """
     # ``prior_writes <= installed`` means that no further write of the value is invoked before the
     # op returns, so the op depends on the writes invoked so far.
+    # Suppose that 5 is overwritten after two writes of 5 were invoked. A read of 5 with two prior
+    # writes can then never succeed, unless one of the two has yet to take effect. Look first at the
+    # readers that are not invoked yet, and then at those in flight.
     installed = window.write_count[overwritten]
     next_reader = problem.reader_offset[overwritten] + window.read_count[overwritten]
     wanted = (

@@ -5,6 +5,9 @@ completions (the *events*) are numbered in time order. Each answered op gets a *
 position in a configuration), and each group of equal indeterminate ops a *lane* (a counter). For a
 register, further tables tell the search whether a later read still needs a value, and whether a
 later write can supply it.
+
+For a register, ``need`` is the value that an op must find and ``put`` the value that it writes;
+either may be ``ANY``. An *observer* changes no state, and a *mutator* may.
 """
 
 from __future__ import annotations
@@ -189,6 +192,7 @@ def _events(part: Operations) -> tuple[Int32s, Int32s]:
     returning = np.flatnonzero(part.completed != FOREVER)
     order = returning[np.argsort(part.completed[returning], kind="stable")]
     completed = part.completed[order]
+    # An event's number is the count of the invocations and completions before it.
     invoked_at = np.arange(part.invoked.size) + np.searchsorted(completed, part.invoked)
     returned_at = np.full(part.invoked.size, _NEVER, dtype=np.int32)
     returned_at[order] = np.arange(order.size) + np.searchsorted(part.invoked, completed, "right")
@@ -351,7 +355,11 @@ def _allocate(starts: Int32s, ends: Int32s) -> Int32s:
 
 
 def _pair(values: Int64s, numbers: Int32s | Int64s | int) -> Int64s:
-    """Pack pairs into integers that sort by value first, so that one search serves all values."""
+    """Pack pairs into integers that sort by value first, so that one search serves all values.
+
+    It also lets one running minimum or maximum serve all values: over pairs that are grouped by
+    ascending value, a maximum from the left or a minimum from the right starts afresh at each.
+    """
     return (values << 32) + numbers
 
 
