@@ -2,6 +2,9 @@
 
 Traces and polls are both reduced to *facts* that stay true: n0 led term 3, some log had this
 entry, that entry is committed.  The order in which facts arrive does not matter.
+
+The *witness* of a fact is the event or poll that shows it. An invariant is *exercised* once two
+facts were compared that could have broken it; the verdict claims nothing about the others.
 """
 
 from __future__ import annotations
@@ -217,7 +220,11 @@ class Ledger:
             self.violations.checked.add(invariant)
 
     def _inferred_leader_logs(self) -> Iterable[_LeaderLog]:
-        """Yield what each term's first entry shows of the log of the leader that created it."""
+        """Yield what each term's first entry shows of the log of the leader that created it.
+
+        Suppose that the first entry of term 5 is at index 8. Only the leader of term 5 creates
+        entries of that term, so its log had nothing from earlier terms beyond index 7.
+        """
         for term, first in self.first_of_term.items():
             unknown = KnownEntry(first.index - 1, None, None, first.witness)
             before, _ = self.predecessors.get((first.index, term), (unknown, first))
@@ -225,6 +232,7 @@ class Ledger:
 
     def _lacks(self, log: _LeaderLog, entry: KnownEntry) -> bool:
         """Return whether ``log`` certainly lacks ``entry``."""
+        # Walk back from the end of the log towards ``entry``, as far as predecessors are known.
         current = log.last
         while current.index > entry.index:
             link = self.predecessors.get((current.index, current.term))

@@ -78,6 +78,7 @@ class VoteMonitor:
             }
 
         self._knows_term = self._knows_vote = False
+        # If the trace does not give the term, the node has at least the one that it must remember.
         self._current = self._binding_term if term is None else _Term(term, boot)
         if term is not None:
             self._make_durable(term, vote, boot)

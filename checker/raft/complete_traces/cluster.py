@@ -2,6 +2,11 @@
 
 No clock and no order between nodes is used: two facts that contradict each other are found when the
 second one arrives.
+
+A log is a ``Prefix``: a node in one tree that holds the logs of all nodes, in which equal logs are
+the same object. So a ``Prefix`` stands both for a whole log and for its last entry, and what is
+known about that entry, such as its commit, is stored on it. A ``ref`` points to the event in a
+trace that shows a fact.
 """
 
 from __future__ import annotations
@@ -67,6 +72,8 @@ class ClusterMonitor:
         self._entries: dict[tuple[int, int], Prefix] = {}
         """The first log that was seen to end at each (index, term)."""
         self._commits = LeaderCompleteness(self.root)
+        """Checks that new leaders have what was committed; ``_acknowledged`` does the same for what
+        was acknowledged to clients."""
         self.memberships = ReportedMemberships(violations)
         self._elections: dict[int, list[Election]] = {}
         self._votes: dict[int, dict[str, set[str]]] = {}
@@ -89,6 +96,7 @@ class ClusterMonitor:
         self._requests: dict[tuple[str, int], tuple[Prefix, TraceRef]] = {}
         """For each (client, sequence number), the entry as which it was first acknowledged."""
         self._terms: dict[int, TraceRef] = {}
+        """For each term, the first event that we saw in which a node adopted it."""
         self._voted_terms: set[int] = set()
         self._orphan_entries: dict[Prefix, None] = {}
         """Entries seen on some node, but not yet seen appended by the leader of their term.
@@ -97,6 +105,7 @@ class ClusterMonitor:
         """
         self._snapshot_digests: dict[Prefix, tuple[int, TraceRef]] = {}
         self._by_chain: dict[int, Prefix] = {EMPTY_DIGEST: self.root}
+        """Every log so far, by the digest of all its entries, with which a snapshot names it."""
 
     def record_term(self, term: int, ref: TraceRef) -> None:
         """Record that a node has adopted ``term``."""

@@ -1,4 +1,8 @@
-"""Check that each node uses the voters recorded in its log, and that voters change safely."""
+"""Check that each node uses the voters recorded in its log, and that voters change safely.
+
+A ``Prefix`` is a log up to some entry, and also stands for that entry. A ``ref`` points to an event
+in a node's trace.
+"""
 
 from __future__ import annotations
 
@@ -13,8 +17,10 @@ class ReportedMemberships:
     def __init__(self, violations: Violations) -> None:
         self._violations = violations
         self._changes: dict[Prefix, tuple[tuple[str, ...], TraceRef]] = {}
+        """For each entry that changes the membership, the voters that were first reported."""
         self._initial: dict[str, tuple[str, ...]] = {}
         self._voters_used: dict[tuple[str, int], tuple[Prefix, tuple[str, ...], TraceRef]] = {}
+        """The arguments of the last ``record_voters`` for each (node, line)."""
 
     @property
     def has_changes(self) -> bool:
@@ -82,6 +88,7 @@ class NodeMembership:
         self._memberships = memberships
         self._violations = violations
         self._change_index = 0
+        """The index of the entry or snapshot that set ``voters``; 0 for the initial voters."""
         self._change_ref: TraceRef | None = None
 
     def record_boot(self, voters: tuple[str, ...], log: list[Prefix], ref: TraceRef) -> None:

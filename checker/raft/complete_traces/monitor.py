@@ -1,4 +1,10 @@
-"""Check Raft's invariants incrementally, one trace event at a time."""
+"""Check Raft's invariants incrementally, one trace event at a time.
+
+``RaftMonitor`` gives each event to the monitor of its node. That checks the node's terms and votes
+(``VoteMonitor``) and its log (``ReplicaMonitor``), and passes on what concerns several nodes to the
+``ClusterMonitor``. An invariant is *exercised* if some event could have broken it; the verdict
+lists the others as not checked.
+"""
 
 from __future__ import annotations
 

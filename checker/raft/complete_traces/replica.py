@@ -38,6 +38,12 @@ class ReplicaMonitor:
     ``_written`` holds the node's last durable log, followed by every log that it has had in memory
     since. After a crash the node may restart with any of them, because a write can reach the disk
     without being recorded in the trace.
+
+    For example, a node has synced entries 1 to 5, and appends 6 and 7. ``_written`` then has the
+    logs that end at 5, 6 and 7. A sync up to 6 drops the first of them, so a restart with only
+    entries 1 to 5 is a violation from then on.
+
+    A log is a ``Prefix``, which also stands for its last entry; equal logs are the same object.
     """
 
     def __init__(self, node: str, cluster: ClusterMonitor, violations: Violations) -> None:
@@ -53,8 +59,10 @@ class ReplicaMonitor:
         self._commit = 0
         self._commit_ref: TraceRef | None = None
         self._commit_max = 0
+        """The highest commit index in any incarnation; ``_commit`` may go back in a restart."""
         self._applied = 0
         self._leader_term: int | None = None
+        """The term that the node leads now, or ``None`` if it is no leader."""
         self._last_leader_term = 0
         self._snapshots = {0}
         """The snapshot indices with which the node may restart.

@@ -16,6 +16,9 @@ class KnownLog:
     2. A restart may also undo a truncation.  So wherever the node has ever dropped an entry, the
        entry is known only during the incarnation that appended it.
     3. Unless the node's appends are recorded, any entry may have been replaced, so none is known.
+
+    For example, a node truncates entry 5 of term 1, appends entry 5 of term 2, and restarts. Either
+    of the two may be on its disk now, so ``get(5)`` returns ``None`` until it appends there again.
     """
 
     def __init__(self, *, is_recorded: bool) -> None:
@@ -31,6 +34,7 @@ class KnownLog:
         self._max_index = 0
         """The highest index that the log has ever had; a restart may bring that back."""
         self._committed = 0
+        """The index up to which ``commit`` has yielded the entries."""
 
     def get(self, index: int) -> KnownEntry | None:
         """Return the entry at ``index``, if it is certain."""

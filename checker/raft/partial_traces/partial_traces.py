@@ -1,5 +1,9 @@
 """Reduce partial traces to facts, and check what one node's trace shows by itself.
 
+A *partial trace* has only the kinds of events that its system chose to record. A *fact* is
+something that stays true, such as "n0 led term 3"; the ``Ledger`` compares those of all nodes. The
+event that shows a fact is its *witness*.
+
 Nothing is concluded from the absence of an event, unless the node has recorded others of its kind.
 A node that does not record its restarts may have restarted between any two events, and a restart
 may undo whatever was not durable yet.
@@ -258,6 +262,7 @@ class _NodeMonitor:
         """The highest commit index and applied index of this incarnation."""
         self._leadership: _Leadership | None = None
         self._last_write: Witness | None = None
+        """The last event of this incarnation that said how far the log is on the disk."""
 
     def feed(self, event: PartialEvent) -> None:
         witness = _EventWitness(event)
@@ -518,6 +523,8 @@ class _NodeMonitor:
         if committed and committed.contradicts(entry):
             # A restarted node does not know its commits yet, and may rightly accept an entry of an
             # older term from a deposed leader.
+            # For example, it had committed entry 5 of term 3, but lost the end of its log in the
+            # restart, and now gets entry 5 of term 2.
             may_be_from_deposed = _may_be_older(entry, committed) and not self._knows_committed(
                 committed
             )

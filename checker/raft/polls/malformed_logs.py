@@ -7,6 +7,10 @@ A follower stores an entry in place of the next one, and another one skips an en
     n2   1 2 3 4   6 7
 
 Both break log matching: they share entry 7 with n0, but not all that comes before it.
+
+A *gap* is a pair of neighbours in a log whose indexes are not consecutive, such as (4, 6). Some
+systems have gaps by nature; the caller passes the others as ``holes``. A *reading* is one poll of a
+log. It may be *torn*, because the log changed while it was read.
 """
 
 from __future__ import annotations

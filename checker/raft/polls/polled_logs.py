@@ -10,6 +10,11 @@ while the node was demonstrably not stalled: either its log kept growing, or the
     1.5 s   commit index 7       2/1 3/1 4/1 5/2 6/2 7/2
     2.0 s   commit index 7       2/1 3/1 4/1 5/2 6/2 7/2 8/2
     stable:                      2/1 3/1 4/1               all three committed
+
+A ``LogPoll`` stores only the difference from the reading before: ``kept`` is the half-open range of
+indexes that stayed the same, and ``added`` has the entries after it. A run has *settled* once the
+node was watched for some seconds after the last fault. The facts go into a ``Ledger``, which
+compares them with those of the other nodes.
 """
 
 from __future__ import annotations

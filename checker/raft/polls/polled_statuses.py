@@ -3,7 +3,12 @@
 Suppose that n0 reports "leader, term 1", and later n1 does, too. That looks like two leaders in one
 term, but n1 may have won term 2, and show its new role before its new term. So a streak of such
 answers is only a *claim*. It becomes a fact once neither a lagging field nor a stalled node can
-explain it. Read ``streaks.py`` first: it says when a streak is *certain* or *settled*.
+explain it.
+
+A *streak* is a series of polls of one node with the same answer. It is *settled* if it lasts until
+the end of the run, for some seconds after the last fault. It is *certain* if it is settled, or if
+the node's indexes kept rising for that long, so that it cannot have been stalled. ``streaks.py``
+has the details. The facts go into a ``Ledger``, which reports those that contradict each other.
 """
 
 from __future__ import annotations
@@ -60,6 +65,7 @@ def leader_claims(incarnation: Incarnation) -> Iterator[LeaderClaim]:
     an old term: etcd, for one, reports the term of the entry that it applied last.
     """
     streaks = list(incarnation.streaks(lambda status: (status.term, status.role)))
+    # The padding gives the first and the last streak a neighbour: streak k is ``leads[k + 1]``.
     leads = [False, *(streak.status.role == LEADER for streak in streaks), False]
     term_streaks = incarnation.streaks(lambda status: status.term)
     settled_terms = [streak.status.term for streak in term_streaks if streak.is_settled]

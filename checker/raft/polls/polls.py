@@ -1,4 +1,9 @@
-"""Enter the facts that the polls of a run show in a ledger."""
+"""Enter the facts that the polls of a run show in a ledger.
+
+A *poll* is one answer of a node about its status or its log. The *ledger* collects facts such as
+"n0 led term 3", and reports those that contradict each other. A poll is not always atomic, so most
+facts are taken only from answers that stayed the same for a while.
+"""
 
 from __future__ import annotations
 
@@ -52,6 +57,7 @@ def record_polls(
     ordered = (poll for poll in polls if not isinstance(poll, DisorderedLogPoll))
     by_node = incarnations_of(ordered, _fault_times(events))
     all_incarnations = list(chain.from_iterable(by_node.values()))
+    # The gaps between indexes at which a log may have left out entries.
     holes = holes_in(by_node)
     losses = {node: _fault_times(_data_losses(node, events)) for node in by_node}
 
@@ -168,6 +174,7 @@ def _record_single_polls(
     ledger: Ledger,
 ) -> None:
     """Enter the atomic statuses in ``ledger``, and warn of contradictions among all polls."""
+    # A second ledger believes every poll. What it finds is kept only as a warning.
     unproven = Ledger(Violations(), dict(ledger.leaders))
     for node, incarnations in by_node.items():
         statuses = [poll for incarnation in incarnations for poll in incarnation.statuses]
