@@ -45,6 +45,11 @@ _SHUN: Final = "partition:shun"
 class FaultTimeline:
     """The times at which the built-in cluster's nodes must make progress, step by step.
 
+    The run is divided into *periods*, in each of which the same faults are active. A period is
+    *checkable* if its faults leave the nodes that they do not hit able to work as usual: a kill
+    does, but lossy links do not. A *shun* is a partition that cuts only the links from the leader
+    to some nodes.
+
     Attributes:
         periods: All periods of the run.
         isolations, pauses: (node, since, until) for each node that such a fault hit.

@@ -1,6 +1,9 @@
 """Check in the traces of the built-in cluster that followers stay current under faults.
 
 Clients do not notice a follower that falls behind, until the day on which a majority needs it.
+
+A *period* is a time in which the same faults are active. The *guarantee* is what the system has
+declared: under which faults it must serve, and within which limit (``stall_max_ns``).
 """
 
 from __future__ import annotations

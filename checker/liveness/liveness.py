@@ -26,6 +26,8 @@ def check_liveness(events: Sequence[Event], traces: Mapping[str, Sequence[NodeEv
     It is inconclusive if the run ended too early to tell, or if Hearsay may be the cause.
     """
     cluster_events = without_calls(events)
+    # This tells whether Hearsay or its machine may have caused a failure, for example by a pause of
+    # the harness. Such an *interference* makes the finding inconclusive.
     blame = Blame(events)
     findings = list(find_node_failures(cluster_events, traces, blame))
 

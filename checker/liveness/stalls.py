@@ -4,6 +4,17 @@ A *stall* is a period in which the system gets calls, but serves no read, or no 
 n0 leads, and is paused at 2 s.  From then on n1 and n2 refuse every call, until n0 resumes at 70 s.
 With a limit of 60 s this is a violation, and the calls that prove it are those that n1 and n2
 refused: they came without a long pause, and both nodes still refused calls after 62 s.
+
+The check narrows the run down in four steps:
+
+  1. ``_windows`` finds the times in which the guarantee demands service, by the active faults.
+  2. ``_gaps`` finds the long parts of those in which no call succeeded.
+  3. ``_split_at_pauses`` keeps only the times in which clients really kept calling.
+  4. ``_is_proven`` demands that a stall exceeds the limit, and that each node which might have
+     served was still asked after that.
+
+A *service* is the reads, the writes, or (as ``None``) all calls. A *period* is a time in which the
+same faults are active. A *smart client* looks for the node that serves by itself.
 """
 
 from __future__ import annotations
@@ -241,6 +252,7 @@ class StallChecker:
         ]
 
     def _should_serve(self, node: str, time_ns: int) -> bool:
+        """Return whether a failed call to ``node`` at this time counts against the majority."""
         index = self._period_at(time_ns)
         # A smart client that stays with a slow follower shows nothing about the healthy nodes.
         if self._clients_choose_nodes and node in self._periods[index].state.degraded:

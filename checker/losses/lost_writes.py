@@ -193,7 +193,11 @@ class _KeyHistory(Struct):
     witnesses: dict[int, Op] = field(default_factory=dict)
 
     def record_write(self, op: Op, step: Call | MicroOp, known: _KnownValues) -> None:
-        """Record a write. If it is to a register, it overwrites all that its client knew there."""
+        """Record a write. If it is to a register, it overwrites all that its client knew there.
+
+        For example, a client reads 1 and then writes 2. ``known`` has the 1 for it, so the write is
+        entered in ``overwrites`` under 1, and ``known`` has only the 2 afterwards.
+        """
         self.writes.append((op, step))
         if type(step) is not Write and type(step) is not CompareAndSet:
             return

@@ -191,7 +191,11 @@ def with_short_proof(
 def _clearer_proof(
     first: Anomaly, history: History, lost: Sequence[Miss], *, in_real_time: bool
 ) -> Anomaly | None:
-    """Return a missed write that explains the violation better than the headline ``first``."""
+    """Return a missed write that explains the violation better than the headline ``first``.
+
+    Return ``None`` to keep ``first``. An anomaly ``has_legend`` if it lists transactions as T1, T2
+    and so on, and its ``given`` says what it assumes besides the operations that it shows.
+    """
     is_from_search = first.kind == "nonlinearizable"
     has_few_ops = 0 < len(first.evidence) <= _PROOF_OPS_MAX
     is_long = not has_few_ops or (is_from_search and bool(first.given))
@@ -289,6 +293,7 @@ def _first_miss(history: History, among: Collection[_KeyWrite] | None = None) ->
 def _first_miss_of_key(
     accesses: Sequence[Access], initial: Value, among: Collection[_KeyWrite] | None
 ) -> Miss | None:
+    """Return the first miss of a register, list or set; ``None`` also if its writes are mixed."""
     writes = [access for access in accesses if access.is_write]
     acknowledged = [write for write in writes if isinstance(write.op.outcome, Ok)]
     if among is not None:
