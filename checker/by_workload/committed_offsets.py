@@ -104,6 +104,7 @@ class CommittedOffsets:
         yield from self._malformed
         is_single_node = len(set(map(_node, self._history.ops))) == 1
         for log in self._logs.values():
+            # If the log's first message has offset 3, an answer of up to 3 skips nothing.
             none_yet_max = max(0, first_offsets.get(log.key, 1))
             for node in log.listed:
                 yield from self._check_node(log, node, none_yet_max, is_single_node=is_single_node)

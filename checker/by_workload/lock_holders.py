@@ -1,4 +1,9 @@
-"""Check locks that end with their holder: a kill is then a release with an unknown outcome."""
+"""Check locks that end with their holder: a kill is then a release with an unknown outcome.
+
+Suppose that a client acquires a lock through n0, n0 is killed, and another client then acquires the
+lock. That looks like two holders, but is correct if the lock ended with n0. So the history gets an
+extra release, which may take effect at any time from the kill on, or never.
+"""
 
 from __future__ import annotations
 
@@ -81,5 +86,6 @@ def _with_releases(history: History) -> list[Op]:
 def _check_renumbered(
     history: History, ops: list[Op], check: Callable[[History], Verdict]
 ) -> Verdict:
+    """Check ``ops`` as a history of their own, and give the verdict their original indices."""
     numbered = tuple(replace_fields(op, index=index) for index, op in enumerate(ops))
     return renumbered(check(replace(history, ops=numbered)), lambda index: ops[index].index)
