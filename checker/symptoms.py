@@ -179,7 +179,11 @@ def _writes_and_answers(
 
 
 def _collection_misses(key: str, ops: Sequence[Op]) -> Iterator[MissedWrite]:
-    """Yield the oldest elements that each read of a set or list misses, and all that come back."""
+    """Yield the oldest elements that each read of a set or list misses, and all that come back.
+
+    For example, 1 and 2 are added, and a read returns only [2]: it misses 1. If a read that begins
+    after that one returns [1, 2], the miss is yielded again, now as seen again.
+    """
     additions: dict[Hashable, Op] = {}
     added_by_ns: dict[Hashable, int] = {}  # When each element was acknowledged or first seen.
     missed_by: dict[Hashable, Op] = {}  # The first read that missed it, until it comes back.

@@ -1,4 +1,8 @@
-"""Check that answers were well-formed, and that enough calls got one."""
+"""Check that answers were well-formed, and that enough calls got one.
+
+A call is *undisturbed* if no fault, death of a node or pause of Hearsay was active during it, and
+the system was not still recovering from one.
+"""
 
 from __future__ import annotations
 

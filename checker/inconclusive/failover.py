@@ -50,7 +50,11 @@ class FailoverAttempt(Struct, frozen=True, kw_only=True):
 
 
 def failover_attempts(events: Sequence[Event], roles: Roles) -> Iterator[FailoverAttempt]:
-    """Yield the attempts in the live run with this journal."""
+    """Yield the attempts in the live run with this journal.
+
+    Only the events that name a leader count: the beginnings of faults, and the checks of
+    replication lag. So ``following`` shows who led at the next such event.
+    """
     ends = _ends_of_effective_faults(events)
     for began, following in pairwise((*_events_with_leader(events), None)):
         if not isinstance(began, FaultBegan) or began.fault not in ends:

@@ -59,7 +59,10 @@ def check_faults(events: Iterable[Event]) -> Verdict:
 
 
 def check_bypasses(events: Iterable[Event]) -> Inconclusive | None:
-    """Return the verdict on a run whose nodes have evaded some planned faults, if they have."""
+    """Return the verdict on a run whose nodes have evaded some planned faults, if they have.
+
+    A node *bypasses* a fault if its links or files are out of that fault's reach.
+    """
     notes = [event.text for event in events if isinstance(event, Note) and event.topic == "bypass"]
     return Inconclusive(Cause.NO_EFFECT, "; also, ".join(notes)) if notes else None
 

@@ -1,4 +1,9 @@
-"""Let checkers begin in a history's initial state (``History.initial``)."""
+"""Let checkers begin in a history's initial state (``History.initial``).
+
+A history describes that state in two ways: by the ``contents`` of each key, and by ``calls`` that
+would build it. A checker that knows only empty objects gets those calls before all others. For
+example, if x begins as 5, its history begins with an acknowledged write of 5 to x.
+"""
 
 from __future__ import annotations
 

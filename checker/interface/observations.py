@@ -1,4 +1,8 @@
-"""Helpers with which checkers read answers, count what they have observed, and report anomalies."""
+"""Helpers with which checkers read answers, count what they have observed, and report anomalies.
+
+An *observation* is an answer that reveals something of the state, such as a read that saw a value.
+A verdict is valid only if it rests on at least one, so each checker counts those that it used.
+"""
 
 from __future__ import annotations
 

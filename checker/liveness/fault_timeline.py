@@ -47,8 +47,9 @@ class FaultTimeline:
 
     The run is divided into *periods*, in each of which the same faults are active. A period is
     *checkable* if its faults leave the nodes that they do not hit able to work as usual: a kill
-    does, but lossy links do not. A *shun* is a partition that cuts only the links from the leader
-    to some nodes.
+    does, but lossy links do not.
+
+    A *shun* is a partition in which only the leader and a minority cannot reach each other.
 
     Attributes:
         periods: All periods of the run.

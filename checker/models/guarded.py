@@ -36,7 +36,10 @@ class GuardedModel(ModelProxy):
     Its methods raise ``UserCodeFailed`` if the model raises or returns nonsense. Unless
     ``ordered``, dicts with equal entries are one state, so that a search need not try each order of
     them; ``step`` then raises ``DictOrderDependence`` if the model can tell the difference.
-    ``wrapped`` is what ``wrapped_calls`` returns for the history.
+    A ``Snapshot`` is a hashable form of a state, from which the model only ever gets copies.
+    ``hints`` names the optional methods of the model that may be trusted, such as
+    ``observes_only``.  ``wrapped`` has the classes of calls whose client may have returned
+    ``Ok((value,))`` for ``Ok(value)``, so that this mistake is not reported as a violation.
     """
 
     def __init__(
@@ -204,6 +207,11 @@ class GuardedModel(ModelProxy):
         return None if state is None else self._snapshot(state)
 
     def _initial_state(self, call: StoredCall) -> Snapshot:
+        """Return the state that a call added by ``with_initial_states`` puts its key into.
+
+        Those are the only ``StoredCall``s that reach a model, since all others are restored to the
+        user's classes before.
+        """
         return self._snapshot(self._call_user(self.model.state_from, call.fields["state"]))
 
     def _snapshot(self, state: object) -> Snapshot:

@@ -2,7 +2,8 @@
 
 ``step`` alone defines a model. Its other methods, such as ``observes_only`` or ``installs``, are
 claims about ``step`` that allow shortcuts, and so is the class of a stock model. A subclass that
-changes the behaviour inherits claims that were never proved for it.
+changes the behaviour inherits claims that were never proved for it. The code calls such a method a
+*hint*.
 """
 
 from __future__ import annotations
@@ -58,6 +59,8 @@ def check_with_model(
 
     def work() -> Verdict:
         try:
+            # Taking dicts with equal entries for one state saves the search much work. If the model
+            # turns out to depend on their order, the whole check begins again.
             return attempt(ordered=False)
         except DictOrderDependence:
             return attempt(ordered=True)

@@ -17,7 +17,10 @@ class ModelProxy(Model[Any]):
     """
 
     def __init__(self, model: Model[Any], hints: frozenset[str]) -> None:
-        """Stand in for ``model``, and expose only these ``hints`` (see ``preparation.py``)."""
+        """Stand in for ``model``, and expose only these ``hints``.
+
+        A hint is the name of an optional method that allows a shortcut, such as ``observes_only``.
+        """
         self.model = model
         self.name = model.name
         self.initial = model.initial

@@ -69,6 +69,7 @@ class AnyInitialStateChecker(Checker):
             if isinstance(verdict, Valid):
                 return verdict
             if isinstance(verdict, Inconclusive):
+                # If the first state is undecided, say why. After a refuted one, report that below.
                 if not search.refuted:
                     return verdict
                 break

@@ -4,6 +4,9 @@ For example, a client finds a write lost (the *headline*), because a leader lack
 (the broken *invariant*), because a node had voted for an outdated log (the first wrong *step*).
 
 The console, the report, a campaign's summaries and the generated tests all show a ``Failure``.
+
+An anomaly's *diagnosis* is its likely cause, and its *candidates* are the faults that may be that
+cause if none stands out. An *audit* checks a single step of a simulated node.
 """
 
 from __future__ import annotations
