@@ -175,7 +175,7 @@ def _count_answers(history: History, notes: Iterable[Note]) -> tuple[int, int]:
         covered = max(first, bisect_right(answers_ns, window.ended))
         during += covered - first
 
-    # The journal has one such note where the main phase begins, and a second one where it ends.
+    # A live run notes both the beginning and the end of its main phase; a simulated one neither.
     phase_times = [note.time for note in notes if note.topic == "main-phase"]
     main_end_ns = phase_times[1] if len(phase_times) > 1 else FOREVER
     served = max(covered, bisect_right(answers_ns, main_end_ns))

@@ -304,10 +304,9 @@ class CaseSearch:
         """Return pairs of writers such that the cycle arises in every order that has them all."""
         accesses = self._accesses
         pairs: list[Pair] = []
-        # For example, T1 -ww-> T2 -ww-> T3 on one key gives the single pair (T1, T3).
-        run: CycleEdge | None = (
-            None  # The step that began the last pair, while that may be extended.
-        )
+        # ``run`` is the step that began the last pair, while that may be extended. For example,
+        # T1 -ww-> T2 -ww-> T3 on one key gives the single pair (T1, T3).
+        run: CycleEdge | None = None
         for step in cycle:
             if run and step.kind == WW and step.key == run.key and step.dst != run.src:
                 # The writes that the cycle only passes, on its way to a later one, do not matter.

@@ -10,8 +10,8 @@ is its negation. A *clause* lists literals of which one must hold. A *moment* is
 commit of a transaction, and a node of the ``Polygraph``.
 
 An *open read* is one that may have seen any of several equal writes, and it is treated like a
-clash. If T read nil, but the order puts the write W of a value right before
-T, then either T comes before W, or one of the key's deletes comes between the two.
+clash. If T read nil, but the order puts the write W of a value right before T, then either T
+comes before W, or one of the key's deletes comes between the two.
 """
 
 from __future__ import annotations
