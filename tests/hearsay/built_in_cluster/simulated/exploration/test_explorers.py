@@ -44,10 +44,16 @@ def test_a_seed_chooses_only_faults_that_are_possible_with_the_given_nodes(
     assert any(plan.options.faults for plan in plans) or needs_links
 
 
-def test_a_stored_run_with_broken_simulation_options_is_bad_input(tmp_path: Path) -> None:
+@pytest.mark.parametrize(
+    ("old", "new", "problem"),
+    [('"rare": ', '"rare": "x", "was": ', "rare"), ("pull_wait_ns", "nap_ns", "setting 'nap_ns'")],
+)
+def test_a_stored_run_with_broken_simulation_options_is_bad_input(
+    tmp_path: Path, old: str, new: str, problem: str
+) -> None:
     run = store_run(tmp_path, simulate(sample_plan(0, {"time_s": 1.0})))
-    run.record.write_text(run.record.read_text().replace('"rare": ', '"rare": "x", "was": '))
-    with pytest.raises(BadInput, match=r"run\.json: world: .*rare"):
+    run.record.write_text(run.record.read_text().replace(old, new))
+    with pytest.raises(BadInput, match=rf"run\.json: world: .*{problem}"):
         read_plan(run)
 
 
