@@ -614,12 +614,18 @@ class _ReadFindings:
             if inferred.writes.repeated[version]:
                 continue
             shown.add(key)
+
+            # ``Ambiguity.resolve`` gives each write of a value a version of its own.
+            value = self._describer.value(version)
+            equal_versions = {other for other in seen if self._describer.value(other) == value}
+            problem = "twice, although it was written only once"
+            if len(equal_versions) > 1:
+                problem = "more often than it was written"
             yield self._finding(
                 micro_op,
                 "duplicate-elements",
                 (self._row(micro_op),),
-                f"{self._describe_read(micro_op)}, which has {self._describer.value(version)}"
-                " twice, although it was written only once",
+                f"{self._describe_read(micro_op)}, which has {value} {problem}",
                 version,
             )
             if len(shown) == EXAMPLES_MAX:

@@ -369,6 +369,13 @@ CLAIMS: Final = (
         _misordered,
     ),
     claim(
+        "<who> read <key> -> <seen>, which has <value> more often than it was written",
+        lambda f, who, key, text, value: any(
+            is_shown_as(answer, text) and elements(answer).count(value) > len(f.writers(key, value))
+            for answer in f.reads(who, key)
+        ),
+    ),
+    claim(
         "<who> read <key> -> <seen>, which has <value> twice",
         lambda f, who, key, text, value: (
             any(
