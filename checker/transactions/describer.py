@@ -17,7 +17,7 @@ from hearsay.histories.calls.call import Ok, Read, Scan, answered_steps, as_txn,
 from hearsay.histories.columns.txn_columns import FAILED, OK, READ, TxnColumns
 from hearsay.histories.final_reads import full_key, steps_of
 from hearsay.histories.text.abridging import excerpt
-from hearsay.histories.text.formatting import join_names
+from hearsay.histories.text.formatting import format_count, join_names
 from hearsay.histories.text.notation import (
     describe_call,
     describe_extra,
@@ -98,7 +98,7 @@ class TxnDescriber:
         names = {None, *(self._columns.keys[key] for key in keys if key >= 0)}
         shown = [text for name, text in steps if name in names]
         if len(shown) < len(steps):
-            shown.append(f"... ({len(steps) - len(shown)} steps on other keys)")
+            shown.append(f"... ({format_count(len(steps) - len(shown), 'step')} on other keys)")
         return "; ".join(shown)
 
     def _list_steps(self, row: int, focus: Container[int]) -> Iterator[tuple[str | None, str]]:
