@@ -92,6 +92,9 @@ def _unwritten(
 
     ``kinds`` has the types of the history's calls, which tell a counter or a text from a register.
     """
+    if answer == UNREPORTED:
+        return []  # A compare-and-set may answer only that it found some other value.
+
     written = {value_key(written_value(other)) for other in others if type(other) in WRITTEN_FIELDS}
     found: Sequence[Value]
     match call, answer:
@@ -113,7 +116,7 @@ def _unwritten(
         case _:
             found = []
 
-    present = (value for value in found if value not in (None, "", UNREPORTED))
+    present = (value for value in found if value not in (None, ""))
     return [value for value in present if value_key(value) not in written]
 
 
