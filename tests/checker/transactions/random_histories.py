@@ -110,6 +110,22 @@ def any_history(rng: random.Random, *, lists: bool) -> History:
     return parse_history("\n".join(rows))
 
 
+def with_stale_reads(rng: random.Random) -> History:
+    """Make transactions on registers whose reads return one of the last two values."""
+    written: dict[str, list[object]] = {key: ["nil"] for key in "xyz"}
+    lines = []
+    for txn in range(1, 7):
+        read = rng.sample("xyz", rng.choice([0, 1, 1, 2]))
+        write = rng.sample("xyz", rng.choice([1, 2]))
+        steps = [*(f"read {key}" for key in read), *(f"write {key} {txn}" for key in write)]
+        answer = " | ".join(str(rng.choice(written[key][-2:])) for key in read)
+        call = f"txn {{ {'; '.join(steps)} }}" + (f" -> {answer}" if read else "")
+        lines.append(f"{rng.randrange(4)}: {call} [{2 * txn}, {2 * txn + 1}]")
+        for key in write:
+            written[key].append(txn)
+    return parse_history("\n".join(lines))
+
+
 def with_final_reads(rng: random.Random, *, lists: bool) -> History:
     """Make serial transactions, half of them unknown, and final reads of mostly recent versions."""
     held: dict[str, list[int]] = {"x": [], "y": []}

@@ -2,6 +2,10 @@
 
 from __future__ import annotations
 
+from collections import Counter
+from collections.abc import Callable
+from functools import partial
+
 import pytest
 
 from hearsay.checker.transactions.polygraph import causal_order, visibility
@@ -28,6 +32,22 @@ def test_lists_are_checked_as_brute_force_checks_them(depth: int) -> None:
     assert counts["serializable: broken"] > 30 * depth
     assert counts["snapshot-isolation: broken"] > 30 * depth
     assert counts["strict-serializable: holds"] > 90 * depth
+
+
+@pytest.mark.parametrize(
+    "compare",
+    [
+        partial(against_brute_force, range(15), lists=False),
+        partial(with_repeated_values, range(6), lists=True),
+        partial(with_repeated_values, range(4), lists=False),
+        partial(with_deletes_and_scans, range(5)),
+    ],
+    ids=["registers", "repeated appends", "repeated writes", "deletes and scans"],
+)
+def test_a_few_histories_of_each_other_kind_are_checked_rightly(
+    compare: Callable[[], Counter[str]],
+) -> None:
+    assert compare()
 
 
 @pytest.mark.deep

@@ -6,8 +6,6 @@ import random
 from collections import Counter
 from itertools import product
 
-import pytest
-
 from hearsay.checker.transactions.polygraph.cdcl import CdclSolver
 
 STATEMENTS = 9
@@ -38,7 +36,6 @@ def is_solved(forbidden: list[set[int]]) -> bool:
             return True
 
 
-@pytest.mark.deep
 def test_learning_finds_a_solution_exactly_if_there_is_one(depth: int) -> None:
     assignments = list(map(set, product(*((2 * n, 2 * n + 1) for n in range(STATEMENTS)))))
     answers: Counter[bool] = Counter()

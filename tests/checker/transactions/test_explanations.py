@@ -61,6 +61,8 @@ def test_a_proof_that_nobody_could_follow_is_looked_for_again_further_around() -
         return long <= set(rows) or short <= set(rows)
 
     assert set(shrink_txns(range(36, 56), 100, fails)) == short
+    short = {26, 45, 65}  # These are the ends of the range that is twice as wide.
+    assert set(shrink_txns(range(36, 56), 100, fails)) == short
     assert set(shrink_txns(range(36, 56), 100, lambda rows: {40, 41} <= set(rows))) == {40, 41}
 
 

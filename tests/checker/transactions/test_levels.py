@@ -82,7 +82,6 @@ def test_a_history_breaks_one_level_and_keeps_another(txns: str, broken: str, ke
     assert isinstance(checked(txns, kept), Valid)
 
 
-@pytest.mark.deep
 def test_each_order_of_two_unread_appends_is_refuted() -> None:
     verdict = checked(UNREAD, "consistent-view")
     assert isinstance(verdict, Invalid)
@@ -139,7 +138,6 @@ def test_no_read_comes_before_the_initial_state(txns: str, initial: Value) -> No
         assert isinstance(checked(txns, model, initial=initial), Invalid), model
 
 
-@pytest.mark.deep
 @pytest.mark.parametrize("model", ["serializable", "consistent-view"])
 def test_the_verdict_stands_if_there_is_no_time_to_shrink_the_evidence(model: str) -> None:
     def no_time() -> Deadline:

@@ -40,7 +40,6 @@ def test_refuted_history_has_no_order(model: str, histories: int) -> None:
     assert counts.keys() == {(True, True), (False, False)}
 
 
-@pytest.mark.deep
 def test_an_anomaly_is_looked_for_among_few_successive_transactions() -> None:
     fine = "".join(f"0: write z {n}    [{2 * n}, {2 * n + 1}]\n" for n in range(200))
     torn = """

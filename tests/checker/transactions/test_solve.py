@@ -16,17 +16,21 @@ from hearsay.base.units import Nanos
 from hearsay.checker.interface.base import Budget, no_deadline
 from hearsay.checker.transactions.check import check, columns_of
 from hearsay.checker.transactions.common_jit import PROCESS, REALTIME
+from hearsay.checker.transactions.cycles.graph import adjacency, topological_order
 from hearsay.checker.transactions.inference.client_orders import with_client_orders
 from hearsay.checker.transactions.inference.registers import infer_from_registers
 from hearsay.checker.transactions.polygraph import solve
+from hearsay.checker.transactions.polygraph.decide import ORDER_SPECS
 from hearsay.checker.transactions.polygraph.deduction import bytes_to_deduce, deduce
 from hearsay.checker.transactions.polygraph.problem import Polygraph, accesses_of, polygraph_of
+from hearsay.checker.transactions.polygraph.refuter import TransactionRefuter
 from hearsay.checker.transactions.polygraph.solve import Solution
 from hearsay.checker.verdicts.verdict import Valid
 from hearsay.histories.history import History
 from hearsay.histories.text.notation_parser import parse_history
 from tests.checker.transactions.executors import ReadCommitted, Shape, SnapshotIsolated, Stale, run
 from tests.checker.transactions.oracle import is_serializable, is_snapshot_isolated
+from tests.checker.transactions.random_histories import with_stale_reads
 
 
 def hidden(history: History) -> History:
@@ -70,7 +74,26 @@ def test_hidden_orders_are_checked_as_brute_force_checks_them(
     assert answers[False] >= depth
 
 
-@pytest.mark.deep
+@pytest.mark.parametrize("is_snapshot", [False, True])
+def test_the_search_the_deduction_and_the_refuter_agree_with_brute_force(is_snapshot: bool) -> None:
+    oracle = is_snapshot_isolated if is_snapshot else is_serializable
+    spec = ORDER_SPECS["snapshot-isolation" if is_snapshot else "serializable"]
+    answers: Counter[bool] = Counter()
+    for seed in range(40):
+        history = with_stale_reads(random.Random(seed))
+        holds = bool(oracle(history))
+        problem = solve._preprocess(polygraph(history, sessions=False, is_snapshot=is_snapshot))
+        assert isinstance(solve._search(problem, Budget(), inf), np.ndarray) == holds, seed
+
+        # Histories as small as these need no search, so the two incomplete methods decide them.
+        if topological_order(adjacency(problem.node_count, problem.src, problem.dst)) is not None:
+            assert (deduce(problem, no_deadline) is not None) == holds, seed
+            answers[holds] += 1
+        refuter = TransactionRefuter(infer_from_registers(columns_of(history, "wr")), spec)
+        assert refuter.refutes(range(len(history.ops))) != holds, seed
+    assert min(answers[True], answers[False]) >= 3
+
+
 @pytest.mark.parametrize("is_snapshot", [False, True])
 def test_learning_alone_orders_what_is_too_large_to_deduce(is_snapshot: bool) -> None:
     problem = polygraph(hidden(skewed(100, 1.5, 0.5)), sessions=True, is_snapshot=is_snapshot)
