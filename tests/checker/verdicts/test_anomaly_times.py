@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from hearsay.checker.verdicts.anomaly_times import with_anomaly_times
+from hearsay.checker.verdicts.anomaly_times import visible_at, with_anomaly_times
 from hearsay.checker.verdicts.verdict import Anomaly, Invalid
 from hearsay.histories.text.notation_parser import parse_history
 
@@ -31,7 +31,13 @@ def test_moment_is_the_answer_of_the_culprit_if_there_is_one() -> None:
 
 def test_without_any_answer_it_is_the_last_call() -> None:
     assert moments(anomaly(1)) == [20]
+    unanswered = parse_history("0: write x 1: unknown [0, ?]\n1: write x 2: unknown [20, ?]")
+    assert visible_at(anomaly(0, 1), unanswered) == 20
 
 
 def test_a_known_time_stays_and_an_unknown_one_comes_last() -> None:
     assert moments(anomaly(), anomaly(0, at=99), anomaly(77)) == [99, None, None]
+
+
+def test_operations_beyond_the_history_are_ignored() -> None:
+    assert moments(anomaly(0, 3, culprit=3)) == [10]

@@ -148,3 +148,9 @@ def test_a_check_is_repeated_only_for_a_violation_with_an_interference() -> None
     assert Blame([paused(since=12, until=18)]).check(passes, history, is_progress=True) is None
     assert Blame([]).check(fails, history, is_progress=True) is VIOLATION
     assert passes.call_count == fails.call_count == 1
+
+
+@pytest.mark.parametrize(("time", "is_blamed"), [(9, False), (10, True), (20, True), (21, False)])
+def test_an_interference_explains_only_what_happened_during_it(time: int, is_blamed: bool) -> None:
+    blame = Blame([client_not_ready(0), paused(10, 20)])
+    assert blame.of_delay(Nanos(time)) == (paused(10, 20) if is_blamed else None)

@@ -15,7 +15,7 @@ from hearsay.checker.linearizability.check import LinearizabilityChecker
 from hearsay.checker.liveness.liveness import check_liveness
 from hearsay.checker.models.register import CasRegister
 from hearsay.checker.verdicts.anomalies import headline_of
-from hearsay.checker.verdicts.failure import Failure, failure_of
+from hearsay.checker.verdicts.failure import Failure, diagnosis_of, failure_of, rule_of
 from hearsay.checker.verdicts.severity import Severity
 from hearsay.checker.verdicts.signature import signatures
 from hearsay.checker.verdicts.verdict import Anomaly, Invalid, Verdict, combine
@@ -193,3 +193,57 @@ def test_the_operations_of_the_headline_are_not_told_twice() -> None:
 
     same_answer = replace(again, symptom="stale-read", evidence=(0, 2), culprit=2)
     assert told(Invalid((replace(proof, culprit=2), same_answer))).others == ()
+
+
+@pytest.mark.parametrize(
+    ("times", "until", "expected"),
+    [((3,), None, 3), ((4,), None, None), ((2, 1), None, 1), ((4,), 4, 4)],
+    ids=["with the invariant", "after it", "the earliest", "before it became visible"],
+)
+def test_a_step_counts_up_to_the_moment_of_the_first_violation_shown(
+    times: tuple[int, ...], until: int | None, expected: int | None
+) -> None:
+    steps = (found(f"step {at}", Severity.WRONG_STEP, at) for at in times)
+    step = told(Invalid((LOSS, replace(LOG_MATCHING, until=until), *steps))).step
+    assert (step and step.at) == expected
+
+
+def test_a_more_specific_rule_is_told_once() -> None:
+    general = "transactions must not overwrite each other in a cycle (G0)"
+    specific = Anomaly("G0", "a cycle", rule="locks must be held")
+    assert rule_of(specific) == rule_of(replace(specific, kind="own")) == "locks must be held"
+
+    diagnosed = replace(specific, diagnosis="n0 let go")
+    assert rule_of(diagnosed) == general
+    assert diagnosis_of(diagnosed) == "n0 let go. But locks must be held"
+    assert rule_of(replace(diagnosed, kind="own")) == "locks must be held"
+
+
+def test_a_folded_violation_of_linearizability_is_named_by_its_symptom() -> None:
+    others = (
+        replace(found("nonlinearizable", Severity.STALE_READ, 6), symptom="stale-read"),
+        found("nonlinearizable", Severity.DELAY, 7),
+        replace(found("crash", Severity.NODE_TROUBLE, 8), symptom="exit-1"),
+    )
+    failure = told(
+        Invalid((LOSS, AUDIT, *(replace(each, explanation=str(each.at)) for each in others)))
+    )
+    assert failure.folded.endswith("that step: stale read; not linearizable; crash")
+
+
+@pytest.mark.parametrize(
+    ("severity", "rule", "diagnosis"),
+    [
+        (Severity.WRONG_STEP, "R", "the first wrong step: n1 erred. But R. n0 lied"),
+        (Severity.INVARIANT, "R", "the first wrong step: n0 lied. But R"),
+        (Severity.INVARIANT, "", "the first wrong step: n1 erred. But {general}. n0 lied"),
+    ],
+)
+def test_a_broken_invariant_yields_to_a_diagnosis_that_names_another_rule(
+    severity: Severity, rule: str, diagnosis: str
+) -> None:
+    step = Anomaly(
+        "commit rule", "n1 erred", severity=severity, at=1, diagnosis="n0 lied", rule=rule
+    )
+    told_as = told(Invalid((LOSS, LOG_MATCHING, step))).diagnosis
+    assert told_as == diagnosis.format(general=rule_of(step))

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from dataclasses import replace
+
 import pytest
 
 from hearsay.checker.verdicts.causes import Cause
@@ -14,7 +16,12 @@ from hearsay.checker.verdicts.verdict import (
     Valid,
     combine,
     conclude,
+    is_user_error,
+    with_guarantee,
+    with_left_out,
+    with_loss,
 )
+from hearsay.histories.text.notation_parser import parse_history
 
 READS = Observations(used=3, what="reads", left_out=(("reads of nil", 2),))
 NOTHING = Observations(used=0, what="reads", left_out=(("reads of nil", 2),))
@@ -84,3 +91,94 @@ def test_combined_anomalies_are_in_the_order_in_which_they_became_visible() -> N
         "read",
         "untimed",
     ]
+
+
+def test_an_anomaly_without_a_beginning_begins_when_it_is_seen() -> None:
+    sudden, gradual = replace(LOST, at=7), replace(LOST, at=7, since=6)
+    assert combine([Invalid((sudden, gradual))]) == Invalid((gradual, sudden))
+
+
+def test_operations_become_evidence_and_anything_else_is_refused() -> None:
+    (op,) = parse_history("0: read x -> 1 [0, 1]").ops
+    assert replace(LOST, ops=[op]) == replace(LOST, evidence=(0, 1))
+    with pytest.raises(TypeError, match="not a list of the history's operations"):
+        replace(LOST, ops=[op, 1])
+
+
+def test_the_anomalies_that_were_complete_first_are_kept() -> None:
+    early = [replace(LOST, evidence=(n,)) for n in range(1, SHOWN_MAX + 1)]
+    verdict = conclude(
+        [replace(LOST, evidence=(0, 99)), *early], Observations(used=1, what="reads")
+    )
+    assert verdict == Invalid(tuple(early), f"{SHOWN_MAX + 1} lost", more=1)
+    assert conclude(early, Observations(used=1, what="reads")) == Invalid(tuple(early))
+
+
+@pytest.mark.parametrize(
+    ("worse", "milder"),
+    [
+        (Cause.CHECKER_CRASHED, Cause.TIME_LIMIT),
+        (Cause.SIDE_EFFECT, Cause.TIME_LIMIT),
+        (Cause.TIME_LIMIT, Cause.BACKLOG),
+        (Cause.BACKLOG, Cause.NOTHING_TO_CHECK),
+        (Cause.NOTHING_TO_CHECK, Cause.NO_EFFECT),
+    ],
+)
+def test_the_worst_reason_to_be_inconclusive_beats_the_others_and_validity(
+    worse: Cause, milder: Cause
+) -> None:
+    assert combine([Valid(READS), Inconclusive(milder), Inconclusive(worse)]) == Inconclusive(worse)
+
+
+def test_a_run_without_any_verdict_does_not_pass() -> None:
+    assert combine([]) == Inconclusive(Cause.NOTHING_TO_CHECK, "no checker ran")
+
+
+def test_a_combined_violation_keeps_the_first_loss_and_what_was_undecided() -> None:
+    late = Inconclusive(Cause.TIME_LIMIT)
+    verdict = combine([Invalid((LOST,), loss="1 lost", undecided=late), Invalid((LOST,))])
+    assert isinstance(verdict, Invalid)
+    assert (verdict.loss, verdict.undecided) == ("1 lost", late)
+
+
+@pytest.mark.parametrize(
+    ("observed", "guarantee", "holds"),
+    [
+        (
+            Observations(used=3, what="reads of x"),
+            "none is {lost}",
+            "none is lost (3 reads checked)",
+        ),
+        (READS, "none is {lost}", "none is found lost (3 reads checked)"),
+        (Observations(used=3, what="data"), "all is well", "all is well (3 data checked)"),
+        (READS, "", ""),
+    ],
+)
+def test_a_guarantee_says_how_much_was_checked(
+    observed: Observations, guarantee: str, holds: str
+) -> None:
+    assert with_guarantee(Valid(observed), guarantee) == Valid(observed, holds=holds)
+    assert with_guarantee(Invalid((LOST,)), guarantee) == Invalid((LOST,))
+
+
+def test_only_a_violation_counts_losses() -> None:
+    invalid = Invalid((LOST,))
+    assert with_loss(invalid, 1, 2, "sales") == replace(
+        invalid, loss="1 of 2 acknowledged sales lost"
+    )
+    assert with_loss(invalid, 0, 2, "sales") == invalid
+    assert with_loss(Valid(READS), 1, 2, "sales") == Valid(READS)
+
+
+def test_every_verdict_tells_what_was_left_out() -> None:
+    left_out, note = (("scans", 2),), "a; left out: 2 scans"
+    observed = replace(READS, left_out=(*READS.left_out, *left_out))
+    assert with_left_out(Valid(READS, "a"), left_out) == Valid(observed, note)
+    assert with_left_out(Invalid((LOST,), "a"), left_out) == Invalid((LOST,), note)
+    assert with_left_out(Inconclusive("a"), left_out) == Inconclusive(note)
+    assert with_left_out(Valid(READS), (("scans", 0),)) == Valid(READS)
+
+
+def test_only_its_cause_makes_a_verdict_the_users_error() -> None:
+    verdicts = (Inconclusive(Cause.USER_ERROR), Inconclusive(Cause.TIME_LIMIT), Invalid((LOST,)))
+    assert [is_user_error(verdict) for verdict in verdicts] == [True, False, False]
