@@ -5,14 +5,17 @@ from __future__ import annotations
 import threading
 from collections.abc import Iterator
 from dataclasses import dataclass, field
-from typing import Any, ClassVar
+from typing import Any, ClassVar, cast
 
 import pytest
 
 import hearsay
 from hearsay import Anomaly, Checker, History, Inconclusive
 from hearsay.base.exit_codes import ExitCode
-from hearsay.checker.interface.base import Budget
+from hearsay.base.user_errors import UserCodeFailed
+from hearsay.checker.interface.base import Budget, count_observations
+from hearsay.checker.interface.fresh_copy import fresh_copy
+from hearsay.checker.interface.function_checker import FunctionChecker
 from hearsay.checker.verdicts.verdict import Invalid, Valid
 from hearsay.histories.text.notation_parser import parse_history
 
@@ -116,3 +119,82 @@ def test_an_anomaly_outweighs_being_inconclusive() -> None:
         yield Anomaly("wrong", "it is wrong", ops=history.ops)
 
     assert hearsay.check(HISTORY, checkers=[both]).word == "invalid"
+
+
+WRONG = Anomaly("wrong", "it is wrong", evidence=(1,))
+
+
+def test_a_generator_may_also_return_a_list_of_anomalies() -> None:
+    def both(_: History) -> Any:
+        yield WRONG
+        return [WRONG]
+
+    verdict = FunctionChecker("both", both).check(HISTORY, Budget())
+    assert isinstance(verdict, Invalid)
+    assert len(verdict.anomalies) == 2
+
+
+@pytest.mark.parametrize(
+    ("result", "message"),
+    [
+        (None, "returned None; yield its anomalies"),
+        ("", "returned ''; yield its anomalies"),
+        (["wrong"], "gave 'wrong', not an Anomaly"),
+        ([Anomaly("wrong", "", evidence=(1, 2))], "with operations of this history"),
+        ([Anomaly("wrong", cast("str", 7))], "not an Anomaly"),
+    ],
+)
+def test_nonsense_from_a_checker_is_never_a_verdict(result: Any, message: str) -> None:
+    with pytest.raises(UserCodeFailed, match=message):
+        FunctionChecker("rule", lambda _: result).check(HISTORY, Budget())
+
+
+@pytest.mark.parametrize(("found", "lost"), [([], 1), ([WRONG], -1), ([WRONG], 3)])
+def test_a_loss_needs_an_anomaly_and_a_possible_count(found: list[Anomaly], lost: int) -> None:
+    class Counts(Checker):
+        def anomalies(self, _: History) -> list[Anomaly]:
+            return found
+
+        def count_losses(self, _: History) -> tuple[int, int, str]:
+            return lost, 2, "sales"
+
+    with pytest.raises(UserCodeFailed, match="count_losses must return"):
+        Counts().check(HISTORY, Budget())
+
+
+@pytest.mark.parametrize(
+    ("text", "used", "left_out"),
+    [
+        ("0: read x -> 1 [0, 1]\n0: read x: failed [2, 3]", 1, ""),
+        ("0: read x: failed [0, 1]", 0, "left out: 1 failed call"),
+        ("0: generate-id g -> 1 [0, 1]\n0: generate-id g -> 2 [2, 3]", 2, ""),
+        ("0: generate-id g -> 1 [0, 1]\n0: write x 1 [2, 3]", 1, ""),
+        (
+            "0: generate-id g -> 1 [0, 1]",
+            0,
+            "left out: 1 generated identifier with no other to compare with",
+        ),
+    ],
+)
+def test_without_observations_the_reason_is_given(text: str, used: int, left_out: str) -> None:
+    observed = count_observations(parse_history(text))
+    assert (observed.used, observed.left_out_text) == (used, left_out)
+
+
+def test_a_limit_on_states_can_only_be_lowered() -> None:
+    assert [Budget(states_max=5).with_states_max(n).states_max for n in (4, 6)] == [4, 5]
+
+
+def test_a_copy_keeps_markers_and_what_its_attributes_share() -> None:
+    class Original:
+        def __init__(self) -> None:
+            self.marker = object()
+            self.seen = self.alias = [0]
+            self.nested = ([[1], threading.Lock()],)
+
+    original = Original()
+    copied = fresh_copy(original)
+    assert copied.marker is original.marker
+    assert copied.seen is copied.alias is not original.seen
+    assert copied.nested == original.nested
+    assert copied.nested[0][0] is not original.nested[0][0]
