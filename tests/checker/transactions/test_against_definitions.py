@@ -37,12 +37,13 @@ def test_lists_are_checked_as_brute_force_checks_them(depth: int) -> None:
 @pytest.mark.parametrize(
     "compare",
     [
-        partial(against_brute_force, range(15), lists=False),
+        partial(against_brute_force, range(25), lists=False),
+        partial(at_the_end, range(8), lists=False),
         partial(with_repeated_values, range(6), lists=True),
-        partial(with_repeated_values, range(4), lists=False),
+        partial(with_repeated_values, range(8), lists=False),
         partial(with_deletes_and_scans, range(5)),
     ],
-    ids=["registers", "repeated appends", "repeated writes", "deletes and scans"],
+    ids=["registers", "final reads", "repeated appends", "repeated writes", "deletes and scans"],
 )
 def test_a_few_histories_of_each_other_kind_are_checked_rightly(
     compare: Callable[[], Counter[str]],

@@ -48,3 +48,14 @@ def test_learning_finds_a_solution_exactly_if_there_is_one(depth: int) -> None:
         assert is_solved(forbidden) == expected, seed
         answers[expected] += 1
     assert min(answers[True], answers[False]) > 10 * depth
+
+
+def test_a_conflict_that_is_noticed_late_takes_back_the_decisions_since() -> None:
+    solver = CdclSolver()
+    first, second, third = (solver.new_literal() for _ in range(3))
+    for literal in (first, second, third):
+        solver.decide(literal)
+
+    assert solver.learn([first ^ 1, second ^ 1])
+    assert [at for at, holds in enumerate(solver.is_true) if holds] == [first, second ^ 1]
+    assert (solver.conflicts, solver.size) == (1, 3 * 2 + 2)

@@ -13,6 +13,7 @@ from hearsay.checker.interface.key_assumptions import KeyAssumptions
 from hearsay.checker.transactions.check import infer_dependencies
 from hearsay.checker.transactions.checker import TransactionChecker
 from hearsay.checker.transactions.dependency_graph import dependency_graph
+from hearsay.checker.transactions.polygraph.solve import Solution
 from hearsay.checker.verdicts.causes import Cause
 from hearsay.checker.verdicts.verdict import Inconclusive, Invalid, Valid
 from hearsay.histories.text.notation_parser import parse_history
@@ -125,6 +126,7 @@ def test_a_violation_is_announced_once_it_is_certain(
     assert bool(announced) == is_announced
 
 
+@pytest.mark.cpu_allowance(2)
 @pytest.mark.parametrize(("writers", "expected"), [(3, Invalid), (129, Inconclusive)])
 def test_a_violation_is_not_claimed_if_some_writers_were_never_tried(
     writers: int, expected: type
@@ -134,3 +136,10 @@ def test_a_violation_is_not_claimed_if_some_writers_were_never_tried(
     checker = TransactionChecker(models=("read-atomic",))
     verdict = checker.check(parse_history("\n".join(lines)), Budget())
     assert isinstance(verdict, expected)
+
+
+@pytest.mark.parametrize("model", ["read-committed", "serializable"])
+def test_no_model_holds_if_the_search_for_cycles_had_no_time(model: str) -> None:
+    history = parse_history("0: append x 1 [0, 1]\n1: read x -> [] [2, 3]")
+    result = TransactionChecker(models=(model,)).analyze(history, Budget(deadline=lambda: True))
+    assert result.answers[model] is Solution.TIME_LIMIT

@@ -77,6 +77,11 @@ def test_a_walk_through_one_transaction_twice_is_cut_down_to_a_cycle() -> None:
         assert list(cycle.steps) in [each for edge in edges for each in all_cycles(edges, [edge])]
 
 
+def test_a_prefix_violation_has_each_missed_write_right_after_a_read() -> None:
+    assert "prefix-violation" in [cycle.name for cycle in search(ring(RW, WW, WR)).found]
+    assert "prefix-violation" not in [cycle.name for cycle in search(ring(RW, WR, WW)).found]
+
+
 def test_the_cycles_found_rule_out_as_much_as_all_cycles_do() -> None:
     in_time = (PROCESS, REALTIME)
     kinds = (WW, WW_INFERRED, WR, WR, RW, RW, RW, *in_time, *in_time)
