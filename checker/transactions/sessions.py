@@ -5,8 +5,8 @@ own appends landed. Later reads of that process must reach at least as far as bo
 appends must land beyond both. A register shows less: only that a process went back to a value that
 is known to be older than one that it had read or written.
 
-Every violation also shows up as a cycle in the dependency graph, so transactions that lie on no
-cycle can be skipped.
+Almost every violation also shows up as a cycle in the dependency graph, so most transactions that
+lie on no cycle can be skipped.
 """
 
 from __future__ import annotations
@@ -15,7 +15,10 @@ from collections import defaultdict
 from collections.abc import Iterable, Iterator
 from dataclasses import dataclass, field
 
+import numpy as np
+
 from hearsay.checker.transactions.anomalies import Finding
+from hearsay.checker.transactions.common_jit import INTERMEDIATE
 from hearsay.checker.transactions.describer import OTHER_READS, TxnDescriber
 from hearsay.checker.transactions.inference.base import Inferred
 from hearsay.histories.columns.txn_columns import OK
@@ -61,16 +64,16 @@ def session_violations(
     Args:
         inferred: The history.
         describer: The helper that describes transactions in text.
-        rows: The transactions to examine, in ascending order.
+        rows: The transactions that lie on cycles.
         is_list_append: True if reads return lists.
 
-    Cost: linear in the micro-operations of ``rows``.
+    Cost: linear in the micro-operations of the transactions that are examined.
     """
     columns = inferred.columns
     sessions = defaultdict[tuple[int, int], _ListSession](_ListSession)
     superseded = defaultdict[tuple[int, int], _RegisterSession](_RegisterSession)
     reported: set[tuple[str, int, int]] = set()
-    for row in rows:
+    for row in sorted({*rows, *_sessions_with_intermediate_reads(inferred)}):
         process = int(columns.session[row])
         keys = dict.fromkeys(int(columns.key[m]) for m in describer.micro_ops(row))
         for key in keys:
@@ -93,6 +96,21 @@ def session_violations(
                         details=tuple(describer.legend((before, row))),
                         given="" if is_self_evident else OTHER_READS,
                     )
+
+
+def _sessions_with_intermediate_reads(inferred: Inferred) -> list[int]:
+    """Return the committed transactions of each session that saw a transaction half done.
+
+    Suppose that a transaction appends 1 and 2, and that its process then reads [1]. The read
+    follows that transaction, and precedes no other, so this violation lies on no cycle.
+    """
+    session = inferred.columns.session
+    readers = inferred.writes.txn_of[np.flatnonzero(inferred.problem_flags & INTERMEDIATE)]
+    if not len(readers):
+        return []  # This only saves time.
+    is_examined = np.isin(session, session[readers]) & (inferred.committed == 1)
+    rows: list[int] = np.flatnonzero(is_examined).tolist()
+    return rows
 
 
 def _list_violations(
@@ -162,11 +180,16 @@ def _record_older_versions(
 ) -> None:
     """Enter in ``older`` each version of a register that certainly came before ``version``.
 
-    Those are the initial state, the version that its writer had read, and so on.
+    Those are the initial state, the earlier writes of its writer, the version that its writer had
+    read, and so on.
     """
     key = int(inferred.columns.version_key[version]) if version >= 0 else -1
     while (writer := _committed_writer(inferred, version)) >= 0:
         older.setdefault(-1, row)
+        for overwritten in describer.writes(writer, key)[:-1]:
+            if not inferred.writes.repeated[overwritten]:
+                older.setdefault(overwritten, row)
+
         reads = describer.external_reads(writer, key)
         version = describer.last_seen(reads[-1]) if reads else -1
         if version in older or _committed_writer(inferred, version) in (-1, writer):
