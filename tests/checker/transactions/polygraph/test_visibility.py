@@ -15,6 +15,7 @@ from hearsay.checker.transactions.polygraph import causal_order, visibility
 from hearsay.checker.transactions.polygraph.decide import OrderSolver
 from hearsay.checker.transactions.polygraph.solve import Solution
 from hearsay.histories.history import History
+from hearsay.histories.op import replace_fields
 from hearsay.histories.text.notation_parser import parse_history
 from tests.checker.transactions.oracle import is_causal, is_visible
 from tests.checker.transactions.random_histories import with_stale_reads
@@ -64,3 +65,15 @@ def test_a_stale_read_is_found_in_any_block(before: int, last: int) -> None:
 def test_a_client_need_not_know_what_an_earlier_process_did() -> None:
     history = parse_history("0: write x 1 [0, 1]\n1: read x -> nil [2, 3]")
     assert holds(history, "strong-session-causal-cerone")
+
+
+def test_a_call_that_timed_out_knows_what_its_process_did_before() -> None:
+    history = parse_history("""
+        0: write x 1                           [0, 1]
+        9: write y 1: unknown                  [1, ?]
+        1: txn { read y; read x } -> 1 | nil   [1, 3]""")
+    assert holds(history, "causal")
+
+    write, timed_out, read = history.ops
+    left = replace_fields(timed_out, left_by=write.process)
+    assert not holds(History.of((write, left, read)), "causal")
