@@ -70,7 +70,11 @@ class NodeControl(Protocol):
         """Ask the node to end (SIGTERM), and kill it if it does not; describe an unclean end."""
 
     async def start(self, *nodes: NodeId) -> None:
-        """Start those of ``nodes`` that are down and not in ``holds``, on their existing data."""
+        """Start those of ``nodes`` that are down and have no blocker, on their existing data.
+
+        A blocker (``start_blockers``) is a reason to stay down, such as a fault that is still
+        active.
+        """
 
     async def pause(self, node: NodeId) -> None: ...
 

@@ -1,4 +1,13 @@
-"""Give the nodes of any system wrong clocks."""
+"""Give the nodes of any system wrong clocks.
+
+The parts of one node's clock work together like this:
+
+- ``Deviation`` computes how wrong the clock is, from the conditions that faults have imposed.
+- ``LeasedTime`` tells the node's processes what to show, for one short period at a time.
+- ``DeadlineHandler`` makes their timed waits end by that clock.
+
+The last two are *handlers*: the node's supervisor shows them the system calls that they ask for.
+"""
 
 from __future__ import annotations
 
@@ -29,6 +38,7 @@ class Clocks:
     def __init__(self, names: Iterable[NodeId], planned: Iterable[Fault]) -> None:
         conditions = [fault.condition() for fault in planned if isinstance(fault, ClockFault)]
         self._clocks = {name: NodeClock(name, conditions) for name in names if conditions}
+        """Empty if the run plans no clock fault; the nodes then keep their real clocks."""
 
     def handlers(self, node: Node) -> Sequence[Handler]:
         return self._clocks[NodeId(node.name)].handlers if self._clocks else ()

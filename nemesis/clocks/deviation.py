@@ -75,7 +75,12 @@ class Deviation:
                 self._bumped_ns += active.condition.offset_ns
 
     def at(self, now_ns: int) -> ClockState:
-        """Return the clock's state at ``now_ns``, or at the latest change if that is later."""
+        """Return the clock's state at ``now_ns``, or at the latest change if that is later.
+
+        Suppose that a drift of 100,000 ppm began 2 s ago, and that a skew of 8 s is active. Then
+        ``gained_ns`` is 0.2 s and ``wall_ns`` is 8 s, so the monotonic clock is 0.2 s ahead and the
+        wall clock 8.2 s. If both are lifted now, the 8 s disappear, but the 0.2 s stay.
+        """
         now_ns = max(now_ns, self._changed_ns)
         wall_ns, ppm = self._bumped_ns, 0
         causes: list[ActiveCondition] = []
@@ -106,5 +111,6 @@ class Deviation:
         )
 
     def _advance(self, now_ns: int) -> None:
+        """Add up what the drifts have gained until ``now_ns``, before the conditions change."""
         self._gained_ns = self.at(now_ns).gained_ns
         self._changed_ns = max(now_ns, self._changed_ns)

@@ -11,6 +11,10 @@ out.  Hence:
 3. Each request for a lease proves that the node has read its clock.
 
 The kernel goes on in true time; ``DeadlineHandler`` makes up for that.
+
+The *vDSO* is the library from which programs get the time without a system call, and the *stub* is
+our machine code in it. A *lease* (``TimeLease``) gives the clock's error and rate for at most the
+next ``LEASE_NS``; it has nothing to do with a leader's lease.
 """
 
 from __future__ import annotations

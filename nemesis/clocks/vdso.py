@@ -98,6 +98,7 @@ def plan_patch(image: bytes, origins_ns: Sequence[int]) -> tuple[Edit, ...]:
         UnknownLayout: A function is missing, or there is no room.
     """
     stub = STUB + NO_LEASE.pack() + struct.pack(f"<{len(CLOCKS)}q", *origins_ns)
+    # The stub goes to the end of the image, at a multiple of 16 bytes.
     offset = (len(image) - len(stub)) & ~15
     if offset < max(segment.end for segment in segments(image)):
         raise UnknownLayout(f"has no room for {len(stub)} more bytes")
@@ -111,6 +112,7 @@ def plan_patch(image: bytes, origins_ns: Sequence[int]) -> tuple[Edit, ...]:
         # A function may be a mere jump of two bytes; padding goes on to a multiple of 16.
         if after > end and not (image.startswith(_PADDING, end) and after <= end + -end % 16):
             raise UnknownLayout(f"has no room for a jump in {function}")
+        # 0xE9 is JMP, whose distance counts from the end of the instruction.
         edits.append(Edit(start, _JUMP.pack(0xE9, offset + entry - after)))
     return tuple(edits)
 

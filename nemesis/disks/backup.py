@@ -47,6 +47,10 @@ class Backup:
     since is lost by that.  Other data come back only with a copy of the whole directory, which is
     kept only until the node serves clients again.
 
+    Suppose that a fault flips a bit in the log of n0 (``patch``). If n0 refuses to start,
+    ``repair`` flips it back, and n0 is whole again. If n0 runs instead (``accept_damage``), the bit
+    can still be flipped back later. But n0 may have built on it, so it stays ``is_damaged``.
+
     Attributes:
         is_damaged: False if the files hold no damage, and nothing that was made from it.
     """
@@ -122,6 +126,7 @@ class Backup:
         return needs_copy or any(reverted)
 
     def _revert(self) -> list[bool]:
+        """Undo the patches, newest first; return for each whether that was still possible."""
         own = unshared_files(self._directory)
         return [patch.path in own and patch.revert() for patch in reversed(self._patches)]
 

@@ -1,4 +1,12 @@
-"""Crash any program just before or after one of its writes, syncs or renames, or in a write."""
+"""Crash any program just before or after one of its writes, syncs or renames, or in a write.
+
+A crash takes three steps. ``arm`` names the call, say the second sync. ``handle``, which runs in
+the supervisor's thread, counts the calls and holds that one, or has the process stopped as it
+returns. Then ``_crash_at``, in the event loop, kills the node.
+
+To *tear* a write is to put only its beginning into the file before the kill. A *step* is a kind of
+call on a kind of file, and it is *rare* if the node has not made it lately (``rare_steps.py``).
+"""
 
 from __future__ import annotations
 
@@ -204,6 +212,7 @@ class CrashPoints:
             call.name in _SYSCALLS[point.moment]
             and any(matches(name, glob) for name in names for glob in point.globs)
             and not call.is_on_special_file
+            # A write can be torn only if there is an offset at which it may end early.
             and (point.tear_rng is None or bool(_tear_offsets(call)[1]))
         )
 

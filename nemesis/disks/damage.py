@@ -180,8 +180,10 @@ class DataFiles:
         for path in rng.sample(list(written), len(written)):
             span = written[path]
             if self._last_write is None:
+                # Leave out the protected tail, which is at most about half of the data.
                 span = span[: -min(PROTECTED_TAIL_BYTES, len(span) // 2 + 1)]
             else:
+                # The system says where its last record begins; all before that may be hit.
                 span = range(min(span.stop, self._last_write(path)))
             if span:
                 # If only zeros follow the random offset, look again from the beginning.

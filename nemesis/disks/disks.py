@@ -8,6 +8,17 @@ themselves are made by four parts, of which each node has its own:
 - ``CrashPoints`` kills the node at a chosen system call.
 - ``PowerSupply`` discards what the node has not synced.
 - ``DataFiles`` damages files while the node is down.
+
+Two kinds of trouble are excused:
+
+1. An *injected error*. Suppose that a write of n0 fails with ENOSPC. From then on its exit and
+   its *alarms* (log lines that would fail the run) are explained. That ends when its process
+   ends, or when the disk is repaired and n0 has acknowledged a new write.
+2. A *refusal*: a node with damaged files exits or does not become ready, without a sign of a
+   bug. The damage is then undone if possible, and the node is started again.
+
+A *CPU fault*, such as a segmentation fault, is never excused. A *bypass* is data that the nodes
+keep outside their directories, where these faults cannot reach them.
 """
 
 from __future__ import annotations
@@ -114,6 +125,7 @@ class Disks(NodeHooks):
         self.has_written = False
         self._outside_files = OutsideFiles()
         self._outside_write = ""
+        """A sentence such as "n0 wrote /tmp/db", once ``detect_bypasses`` has found one."""
         self._power_losses: list[Evidence] = []
         self._baseline_s = 0.0
         self._channel = channel
@@ -141,6 +153,7 @@ class Disks(NodeHooks):
         self._disks: dict[str, FaultyDisk] = {}
         self._supplies: dict[str, PowerSupply] = {}
         self._shared: SharedSupply | None = None
+        """The power of the directory that all nodes share; ``None`` if power never fails."""
         self._ever_damaged: set[NodeId] = set()
         self._start_attempts: dict[str, _StartAttempt] = {}
         self._start_messages: dict[NodeId, str] = {}
@@ -259,6 +272,7 @@ class Disks(NodeHooks):
             self._shared.on_node_stop(node)
 
     async def start(self, node: NodeId, start: Callable[[], Awaitable[None]]) -> None:
+        """Start ``node`` by calling ``start``, and excuse a failure that its disk explains."""
         if self._is_damaged(node) and not self._nodes.is_running(node):
             outlives = getattr(self._nodes.guarded.system, "outlives_removal", False)
             if node in self._removed and not outlives:  # It may exit whatever its files hold.
@@ -271,7 +285,7 @@ class Disks(NodeHooks):
             await start()
         except ProcessFailed as failure:
             if is_cpu_fault(failure):
-                self._reset_errors(node)
+                self._reset_errors(node)  # No disk error excuses that, so it is raised below.
             if not self._had_error(node):
                 raise
             if not self._disks[node].conditions:  # Otherwise the repair starts it again.
@@ -384,6 +398,7 @@ class Disks(NodeHooks):
         return node in self._disks and self._disks[node].failed_at_ns is not None
 
     def _fails_calls(self, node: NodeId) -> bool:
+        """Return whether the disk of ``node`` has a condition that fails calls, not slows them."""
         conditions = self._disks[node].conditions if node in self._disks else ()
         return not all(isinstance(condition, SlowToSync) for condition in conditions)
 
@@ -523,11 +538,14 @@ class Disks(NodeHooks):
         return node in self._files and self._files[node].backup.is_damaged
 
     async def _start_or_repair(self, node: NodeId) -> bool:
-        """Start a node whose files are damaged; return false if it is whole, and yet to be started.
+        """Start a node whose files are damaged, and return whether its start has been dealt with.
 
         A node may rightly refuse to start, so that is not reported as a crash. The damage is then
         undone, so that the node can take part in the rest of the run with all its data. If that
         does not help, the node stays down.
+
+        The result is false only if all damage was undone. The caller must then start the node in
+        the ordinary way, in which a failure is a crash again.
         """
         backup = self._files[node].backup
         refusal = await self._try_start(node)

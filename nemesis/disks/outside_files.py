@@ -1,4 +1,9 @@
-"""Find the files that nodes write outside their directories, where no fault reaches them."""
+"""Find the files that nodes write outside their directories, where no fault reaches them.
+
+There are two clues: a file that a process has open for writing, and a file at a path that the
+process *names*, as its working directory or in its arguments. The latter counts if it has changed
+between two scans.
+"""
 
 from __future__ import annotations
 
@@ -28,7 +33,7 @@ class OutsideFiles:
     def __init__(self) -> None:
         self._root_pids: Mapping[str, int] = {}
         self._named: dict[Path, float] = {}
-        """When each file had last changed that the previous scan found by its name."""
+        """The files that the previous scan found at named paths, with their times of change."""
 
     def find(self, root_pids: Mapping[str, int], nodes: Mapping[str, Node], since_s: float) -> str:
         """Describe a file that has got data after the time ``since_s``; return "" if none has."""

@@ -67,7 +67,11 @@ class RareSteps:
         return step
 
     def wait_s(self, step: FileStep) -> float:
-        """Return how long a crash waits for a better step before it accepts ``step``."""
+        """Return how long a crash waits for a better step before it accepts ``step``.
+
+        Suppose that there are four rare steps. The least hit one is accepted at once, the next
+        after a quarter of ``RARE_WAIT_S``, and so on.
+        """
         with self._lock:
             peers = [hits for other, hits in self._hits.items() if other.is_rare == step.is_rare]
             less_hit = sum(hits < self._hits[step] for hits in peers) / len(peers)

@@ -37,11 +37,17 @@ Hit: TypeAlias = tuple[Sequence[NodeId], Evidence]
 class ClusterView:
     """The state of the cluster when a fault begins.
 
-    ``sources`` maps each node to its sync source, if that is known, and ``roles`` each role to its
-    nodes. ``rng`` is the random generator for the fault's choices. ``trigger_node`` is the node
-    whose event has fired the fault, if it had a trigger. ``damaged`` is the answer of
-    ``DiskControl.damaged_nodes``.  For ``reports_leader`` see ``Controls``.  ``victims`` has the
-    nodes that each of those targets may stand for.
+    Attributes:
+        leader: The node that is taken for the leader; ``None`` if none is known.
+        rng: Makes the fault's random choices.
+        sources: The node from which each node pulls its log (its *sync source*), if known.
+        roles: The nodes of each role that the system declares.
+        trigger_node: The node whose event has fired the fault, if it had a trigger.
+        damaged: The nodes that have ever lost synced data, so that damage can stay on a minority.
+            It is ``None`` if the system itself decides whose data it can spare.
+        reports_leader: False if nobody can tell who leads. Any node then stands for "the leader".
+        victims: The nodes that each of the targets ``Held``, ``Released`` and ``Lagging`` may stand
+            for. These depend on what other faults have done.
     """
 
     nodes: tuple[NodeId, ...]
@@ -115,7 +121,11 @@ class NodeFault(Struct, frozen=True, tag_field="kind"):
     def eligible(
         self, controls: Controls, active: Collection[object], leader: NodeId | None
     ) -> Collection[NodeId]:
-        """Return the nodes whose turn it is beside the ``active`` faults, or raise ``NoTarget``."""
+        """Return the nodes whose turn it is beside the ``active`` faults, or raise ``NoTarget``.
+
+        Usually these are all nodes. An upgrade, for example, allows only those that still run the
+        old version, and none while another upgrade is active.
+        """
         del active, leader
         return controls.names
 

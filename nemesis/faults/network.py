@@ -196,6 +196,7 @@ class OneWay(Partition, frozen=True, tag="partition:one-way"):
         others = [node for node in view.nodes if node not in origin.nodes]
         is_random = not isinstance(self.dest, Named | Leader | All | TriggerNode)
         end = view.resolve(self.dest, others if is_random else ())
+        # The journal names the side with fewer nodes as the one that was hit.
         hit = min(origin, end, key=lambda resolved: len(resolved.nodes))
         return hit, partition_shapes.one_way(origin.nodes, end.nodes)
 

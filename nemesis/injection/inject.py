@@ -170,6 +170,7 @@ def _victims(
 
 
 def _needs_leader(fault: Fault) -> bool:
+    """Return whether ``fault`` must know the leader in order to choose its nodes or links."""
     is_explicit = isinstance(getattr(fault, "target", None), TriggerNode | Named | All)
     return not is_explicit or isinstance(fault, Shun | Hub)
 

@@ -1,4 +1,8 @@
-"""Inject the faults that are methods of a ``System``: its own, and changes of its membership."""
+"""Inject the faults that are methods of a ``System``: its own, and changes of its membership.
+
+A system's own fault may be a generator with two *halves*: the code before its ``yield`` injects the
+fault, and the code after it undoes it.
+"""
 
 from __future__ import annotations
 
@@ -59,6 +63,7 @@ class Operator(NodeHooks):
         self._guarded = nodes.guarded
         self._active: dict[tuple[str, NodeId], _ActiveFault] = {}
         self._exited: set[str] = set()
+        """The removed nodes whose processes have exited; they are started when they are back."""
         self._transfer: asyncio.Task[Evidence] | None = None
         self._is_transfer_slow: Callable[[], bool] = lambda: False
 
@@ -285,6 +290,7 @@ class Operator(NodeHooks):
 
 
 def _next(generator: Generator[object, None, object]) -> tuple[bool, object]:
+    """Run ``generator`` on; return whether it yielded, and what it yielded or returned."""
     try:
         return True, next(generator)
     except StopIteration as end:

@@ -61,6 +61,7 @@ class Outage:
            leave no majority, the result's ``note`` reports it.
         3. Whatever the target, damage stays on the same minority throughout a run.
         4. If a role stands for a node that is not ``eligible``, one that is takes its place.
+           An empty ``eligible`` allows all nodes.
 
         Raises:
             NoTarget: None of the targets runs, or no majority would be left.
@@ -112,6 +113,11 @@ class Outage:
         return ""
 
     def _limit_to_minority(self, hit: ResolvedTarget, view: ClusterView) -> ResolvedTarget:
+        """Drop nodes from ``hit`` until a majority stays in action, or raise ``NoTarget``.
+
+        Five nodes can lose two. If n0 is down already and ``hit`` has n1 and n2, only one of these
+        is hit. A fault is never limited if no other node is out of action.
+        """
         # A target that is not explicit stands for nodes of one role.
         group = view.by_role.group_of(hit.nodes[0]) - self.removed
         members = [node for node in hit.nodes if node in group]

@@ -1,4 +1,10 @@
-"""The kinds of faults that one system supports: the stock kinds that it can, and its own."""
+"""The kinds of faults that one system supports: the stock kinds that it can, and its own.
+
+A *kind* is a name that ``--faults`` accepts, such as "kill", and "kill:loop" is a *variant* of it.
+Each stands for a list of *templates*: faults such as "kill the leader", or series of them, from
+which a plan chooses. A template is *possible* if the system supports it, and *default* if
+``--faults all`` may also plan it.
+"""
 
 from __future__ import annotations
 

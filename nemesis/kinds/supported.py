@@ -1,4 +1,10 @@
-"""Derive the faults that a system supports from what its class can do."""
+"""Derive the faults that a system supports from what its class can do.
+
+A fault has *requirements* of three sorts: capabilities such as ``Capability.KILL``, its own classes
+such as ``LinkFault``, and the class of its link condition such as ``Lossy``. The tables here have
+these as keys, which is why the keys are typed ``object``. A fault is unsupported if the system
+lacks one of its requirements, or if this machine forbids the mechanism that injects it.
+"""
 
 from __future__ import annotations
 
@@ -52,7 +58,10 @@ from hearsay.system_under_test.interface.system import System, knows_leader, ove
 _OPT_IN: Final = frozenset(
     {Capability.CLOCK, Capability.DAMAGE, Capability.POWER, Capability.DISK, Capability.CRASH}
 )
-"""Hearsay's mechanisms for these damage files blindly, or change how a program runs."""
+"""Faults that need one of these are not planned by default, but must be asked for.
+
+Hearsay's mechanisms for them damage files blindly, or change how a program runs.
+"""
 
 _RESERVED_NAMES: Final = frozenset({*FAULT_KINDS, ALL, "none", "custom", "heal-all"})
 """Checkers and reports know a fault by its name alone, so a stock name has only one meaning."""

@@ -141,6 +141,7 @@ class LinkState:
         self.last_sent_s = 0.0
         self._conditions: list[Condition] = []
         self._free_at_s = 0.0
+        """When a throttled link will have sent all the bytes that it has been given so far."""
         self._recompute()
 
     def impose(self, condition: Condition) -> None:
@@ -178,8 +179,8 @@ class LinkState:
         self.cut = self.half_open = False
         self._slow: tuple[Slow, ...] = ()
         self.slow_close_s = self.split_s = self._truncate_probability = 0.0
-        self.bytes_per_s = 0
-        self.connections_max: int | None = None
+        self.bytes_per_s = 0  # No limit.
+        self.connections_max: int | None = None  # No limit, whereas 0 refuses all.
         self.call_conditions: tuple[Lossy | RpcFault, ...] = ()
 
     def _add_effect(self, condition: Condition) -> None:  # noqa: C901  It is a flat match.

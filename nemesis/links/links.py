@@ -1,4 +1,11 @@
-"""Break the links of a live run: in the layer that carries them, or with the system's ``cut``."""
+"""Break the links of a live run: in the layer that carries them, or with the system's ``cut``.
+
+The *layer* is the proxies, the packet switch or the Maelstrom router. A system that defines the
+methods ``cut`` and ``heal`` cuts links between nodes itself; that is called its *firewall* here.
+
+A *bypass* is a direct connection between two nodes, past the proxies. A fault on a bypassed link
+does not count as tested.
+"""
 
 from __future__ import annotations
 
@@ -211,6 +218,7 @@ class _BypassDetector:
         self.udp_listeners: Final[set[str]] = set()
         self._root_pids = root_pids
         self._seen: dict[tuple[frozenset[Link], Condition], set[Link]] = {}
+        """For each active condition and its links, those of the links that were bypassed."""
         self._direct: set[Link] = set()
         self._is_outdated: Callable[[], bool] = lambda: True
 

@@ -100,7 +100,11 @@ class ProxyNetwork:
 
 
 class NodeViews:
-    """The nodes of one run, as they see themselves and as clients see them."""
+    """The nodes of one run, as they see themselves and as clients see them.
+
+    A ``Node`` holds addresses, and those depend on who looks. With proxies, n0 listens on a port of
+    its own, while n1 and the clients each reach it at the port of a different proxy.
+    """
 
     def __init__(
         self,

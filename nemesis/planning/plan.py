@@ -1,4 +1,17 @@
-"""Sample a schedule: which faults happen, and in which order, from seeded random streams."""
+"""Sample a schedule: which faults happen, and in which order, from seeded random streams.
+
+A *template* is a fault such as "kill the leader", or a series of faults; each kind has several.
+They are put on the time line in one of three ways:
+
+1. Without pacing, the run is divided into fixed *windows*, and each gets one template.
+2. A *paced* plan gives only the earliest times. During the run, a step that ``waits`` begins when
+   the system serves again, and one that ``holds`` ends when the system has reacted to it.
+3. A paced plan that aims at the leader, or overlaps few kinds, is made of *sequences*: faults that
+   build on each other (``SequenceSampler``).
+
+With ``at_events``, each fault also gets a *follow-up*: a second fault that begins at an event of
+the recovery, such as the next election.
+"""
 
 from __future__ import annotations
 
@@ -140,6 +153,7 @@ def plan(
             templates = map(partial(sample_parameters, parameters_rng), templates)
 
         # A run that is too short for ``timing`` has no time to wait for the system, either.
+        # Such a run gets one window, at a quarter of its length instead of at ``first_ns``.
         is_long = windows[0].start_ns == timing.first_ns
         if is_paced and (is_long or at_leader):
             last_ns = until_ns - round(scale * _TAIL_MS) * MS

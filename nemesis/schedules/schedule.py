@@ -30,7 +30,8 @@ class TimedFault(Struct, frozen=True, kw_only=True, omit_defaults=True):
 
     A paced plan gives only the earliest times.  There a fault that ``waits`` begins when the system
     serves again, one that ``holds`` ends when the system has reacted, and all later ones move, too.
-    The run ends before its last faults, but it is extended for one that ``is_required``.
+    These delays may push the last faults beyond the end of the run. They are then left out, but the
+    run is extended for one that ``is_required``.
     """
 
     at_ns: Nanos

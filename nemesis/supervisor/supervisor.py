@@ -1,4 +1,14 @@
-"""Show the trapped system calls of one node to the handlers of faults."""
+"""Show the trapped system calls of one node to the handlers of faults.
+
+The node's launcher installs a seccomp filter, which *traps* some system calls: the kernel stops the
+caller, and reports the call to a *listener* in the supervisor's thread. There is one listener for
+each incarnation of the node. Each ``Handler`` that traps the call may then answer it in the
+kernel's place, *hold* it for a while, or pass it on.
+
+A held call may wait on a futex. Its *word*, the memory that a waker changes, is then scanned often.
+A *side effect* is something that supervision does to a node although no fault calls for it, such as
+making a call fail with EINTR. It may explain a crash that follows soon after.
+"""
 
 from __future__ import annotations
 
@@ -272,6 +282,7 @@ class Supervisor:
                 values = BytesIO(self._held[min(words)].call.readv(parts))
             for index, word in words.items():
                 if values.read(len(word.value)) != word.value:
+                    # The word has changed, so the call is due at once.
                     self._held[index] = self._held[index]._replace(due_ns=0)
 
         now_ns = self._clock.now()

@@ -273,6 +273,8 @@ class SystemCall:
             current = self.read_proc("syscall").split()[:1]
         except OSError as error:
             return not isinstance(error, PermissionError)
+        # The entry begins with the number of the call in which the thread is blocked. A thread that
+        # is "running" may still be inside ours.
         return current not in (["running"], [str(native_architecture().numbers[self.name])])
 
     def pid(self) -> int:

@@ -89,6 +89,7 @@ def unsupported_reason() -> str | None:
 
 
 def _run_trial() -> str | None:
+    """Supervise one call of a new process; return why its memory cannot be read, or ``None``."""
     failures: list[Exception] = []
     handler = _TrialHandler()
     supervisor = Supervisor("a trial", [handler], failures.append)

@@ -4,6 +4,12 @@
    It also makes the file's size durable.
 2. After a failed sync, Linux counts the pages that it could not write as clean. They can still be
    read, but later syncs skip them until they are written again (Rebello et al., ATC 2020).
+
+For example, a node writes A, syncs, and appends B. The sync calls ``update``, so the copy holds A.
+At a power loss, ``roll_back`` finds that the sectors of B differ from the copy, and discards them.
+
+An update compares the whole file, so each file has a *budget* of ``BYTES_PER_S``. A sync beyond
+that budget only marks the copy as *stale*, and the update is made later.
 """
 
 from __future__ import annotations
@@ -65,7 +71,9 @@ class DurableCopy:
         self._intact_until: int | None = None
         """If the file was resized since its last sync: the offset from which on it was cut."""
         self._may_skip = True
+        """Whether a failed sync makes later ones skip its pages (rule 2)."""
         self._next_update_s = -math.inf
+        """The time from which the budget allows the next update."""
         self._in_flight: dict[SystemCall, range] = {}
         """The durable writes that the kernel may still be busy with."""
         self._queued: list[range] = []

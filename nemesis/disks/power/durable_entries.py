@@ -1,4 +1,10 @@
-"""What the disk certainly holds of a node's directories: their entries at their last syncs."""
+"""What the disk certainly holds of a node's directories: their entries at their last syncs.
+
+Suppose that a node writes ``state.tmp``, renames it to ``state``, and does not sync the directory.
+The directory's last synced listing still has the old file under the name ``state``, so
+``roll_back`` removes the new file and brings the old one back. That is possible because each listed
+file is *pinned*: we hold a descriptor of it, which keeps its content after its name is gone.
+"""
 
 from __future__ import annotations
 
@@ -161,6 +167,7 @@ class DurableEntries:
                 yield from self._walk_durable(path / name, child, (*ancestors, inode))
 
     def _survives(self, status: os.stat_result, wanted: Inode | None) -> bool:
+        """Return whether an entry stays, given the inode that its name had at the last sync."""
         if stat.S_ISDIR(status.st_mode):
             return wanted is not None and stat.S_ISDIR(os.fstat(self._pins[wanted]).st_mode)
         is_followed = stat.S_ISREG(status.st_mode) or stat.S_ISLNK(status.st_mode)

@@ -10,6 +10,9 @@
    declares as possible data. A loss has taken effect only if it could roll back every one of them,
    and there is at least one: a lock file proves nothing about a log that lies elsewhere.
 
+Each watched file has a *copy* (``DurableCopy``) of what it held at its last sync. If a file is
+synced too often, the update is put off; the copy is *stale* meanwhile, and cannot be used (rule 1).
+
 A node's life calls ``on_start`` and ``on_serving``; then ``open``, ``sync`` and the like for its
 system calls; and ``on_stop``. A power loss follows with ``discard_unsynced``.
 """
@@ -75,6 +78,7 @@ class PageCache:
         self._copy_errors: dict[Inode, str] = {}
         """The reason for each file of which no copy could be made."""
         self._creating: set[Path] = set()
+        """The files that the node is about to create; they have no inode to watch yet."""
         self._outside: set[Path] = set()
         """The files out of reach that the node has opened for writing."""
         self._data_files: set[Path] = set()

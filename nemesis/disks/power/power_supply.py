@@ -1,4 +1,11 @@
-"""Tell a node's ``PageCache`` about its system calls, and let its power fail."""
+"""Tell a node's ``PageCache`` about its system calls, and let its power fail.
+
+The cache keeps a *copy* of each file as it was at its last sync. It may put off the update of a
+copy that is synced often; such a copy is *stale*, or *behind*.
+
+Power fails in three steps: ``stall_all_syncs`` holds all further syncs and brings the copies up to
+date; the caller kills the nodes; and ``PowerSupply.cut`` rolls their files back to the copies.
+"""
 
 from __future__ import annotations
 
@@ -122,7 +129,9 @@ class PowerSupply:
         self._unnotified_fds: set[tuple[int, int | None]] = set()
         """The other descriptors of a file whose sync has failed, as (process, number)."""
         self._tracks_writes = False
+        """Whether all writes are examined. They matter once one may be durable, or a sync fails."""
         self._is_failing = False
+        """True from ``stall_syncs`` until the next start: the power is about to fail."""
         self._was_denied_access = False
         self._has_refused_io_uring = False
 
@@ -254,6 +263,7 @@ class PowerSupply:
                 self._cache.open(path, creates=bool(flags & os.O_CREAT))
                 parent = self.directory.parent
                 if path.is_relative_to(parent):
+                    # For example, a write to "nodes/n1/data/log" adds "nodes/n1".
                     self.opened_beside.add(parent.joinpath(*path.relative_to(parent).parts[:1]))
             if flags & os.O_TRUNC and (status := try_lstat(path)) is not None:
                 self._record_change(call, status)
@@ -294,7 +304,7 @@ class PowerSupply:
                 update = partial(DurableCopy.resize, intact_until=third)
             case "fallocate":
                 update = DurableCopy.resize
-            case name:
+            case name:  # A truncation, or an open with O_TRUNC.
                 size = second if name in ("truncate", "ftruncate") else 0
                 update = DurableCopy.resize
                 if size < status.st_size:

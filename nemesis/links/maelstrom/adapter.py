@@ -1,4 +1,8 @@
-"""Join one node to the router: its stdin and stdout, its handshake, and the port for clients."""
+"""Join one node to the router: its stdin and stdout, its handshake, and the port for clients.
+
+The *handshake* is the requests that Maelstrom sends to a node when it starts: ``init``, and in the
+broadcast workload also ``topology``. Each is sent when the previous one has been answered.
+"""
 
 from __future__ import annotations
 
@@ -48,13 +52,17 @@ class StdioAdapter:
         self._process: ChildProcess | None = None
         self._stream: LineStream | None = None
         self._backlog: list[Message] | None = []
-        """The messages that wait until the node has spoken, and so has read its ``init``."""
+        """The messages that wait until the node has spoken, and so has read its ``init``.
+
+        It is ``None`` once messages no longer wait: the node has spoken, or has ended.
+        """
         self._handshake_client = ""
         self._handshake_step = 0
         self._timer: asyncio.TimerHandle | None = None
         self._listener: socket.socket | None = None
         self._clients: set[LineStream] = set()
         self._has_forwarded = False
+        """Whether the node has sent a message in another's name, which is logged only once."""
         self._previous_line = b""
         router.inboxes[name] = self._deliver
 

@@ -83,6 +83,9 @@ class SequentialStore:
     A request that changes nothing in the state that its client last saw is answered from there: a
     read, a failing compare-and-set, a write of the same value.  Any other applies to the latest
     state.  A client that keeps asking for a key catches up, too, so that polling works.
+
+    For example, c1 writes x = 1 and c2 then writes x = 2. The next three reads of c1 still return 1
+    (``STALE_ANSWERS_MAX``), and the fourth returns 2.
     """
 
     def __init__(self) -> None:

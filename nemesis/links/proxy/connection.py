@@ -74,12 +74,14 @@ class _Pipe:
         self._sink = sink
         self._scratch = scratch
         self._held: deque[tuple[float, memoryview | _CloseKind]] = deque()
+        """The data, and then the close, that wait: each with its release time, or 0 if due."""
         self._ended = False
         self._timer: asyncio.TimerHandle | None = None
         self.held_bytes = 0
         self.fin_delivered = False
         self.is_half_open = False
         self.has_gap = False
+        """True once bytes were lost, after which nothing more may be delivered (rule 3)."""
 
     @property
     def drops_data(self) -> bool:

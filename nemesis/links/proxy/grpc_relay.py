@@ -99,6 +99,7 @@ class GrpcRelay:
         self.to_server = self._server.out
         self.to_client = self._client.out
         self._is_http2: bool | None = None
+        """``None`` until the first bytes show the protocol."""
         self._first_bytes = {True: bytearray(), False: bytearray()}
         """What the client (``True``) and the server have sent before the protocol was known."""
         self._calls: dict[int, _Call] = {}
@@ -332,8 +333,8 @@ class GrpcRelay:
         if call is None:
             return
         end = "END_STREAM" in frame.flags
-        # The first flow returns the client's flow-control credit once its data is sent. Padding and
-        # lost calls are never sent, so their credit is returned here.
+        # The client may send as many bytes again as we have forwarded; of a duplicated call, only
+        # the first copy counts. Padding and lost calls are never sent, so they are credited here.
         padding = frame.flow_controlled_length - len(frame.data)
         call.window.grant(padding if call.requests else frame.flow_controlled_length)
         for index, queue in enumerate(call.requests):
@@ -445,6 +446,7 @@ class GrpcRelay:
 
 def _may_be_settings(server_bytes: bytearray) -> bool:
     """Return whether ``server_bytes`` could start a SETTINGS frame, as HTTP/2 requires."""
+    # Byte 3 of a frame is its type, and bytes 5 to 8 are its stream, which must be 0.
     return len(server_bytes) < HEADER_BYTES or (
         server_bytes[3] == SettingsFrame.type and not any(server_bytes[5:9])
     )

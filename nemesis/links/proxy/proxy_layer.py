@@ -159,6 +159,7 @@ class ProxyLayer(LinkLayer):
         return ports
 
     def _listens(self, link: Link, service: str) -> bool:
+        """Return whether this proxy has a port of its own, besides the address that all share."""
         return service == self._first_service or link.source == CLIENTS
 
     def retarget(self, node: str, host: str, port: int, service: str | None = None) -> None:

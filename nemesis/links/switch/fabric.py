@@ -1,4 +1,8 @@
-"""The decisions of the switch: a frame and a time go in, and the frames to send come out."""
+"""The decisions of the switch: a frame and a time go in, and the frames to send come out.
+
+An *end* is a host on the switch: a node, or the clients. Each link from one end to another has a
+``Wire``, which delivers, delays (*holds*) or drops its packets.
+"""
 
 from __future__ import annotations
 

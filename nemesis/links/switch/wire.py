@@ -10,6 +10,9 @@ These rules hold:
    last lost segments are therefore delivered when the cut ends, as if they had been sent again.
 5. A connection that was *broken* carries nothing more. Each of its segments is answered with a
    reset, because a host ignores a reset unless it has just the sequence number that it expects.
+
+A connection is known by its ``Ports``, (source port, target port). So on the opposite wire,
+``reverse``, the same connection is ``ports[::-1]``.
 """
 
 from __future__ import annotations
@@ -72,9 +75,12 @@ class Wire:
         self.broken: dict[Ports, bool] = {}
         """For each broken connection, whether the source must not learn of it yet (half-open)."""
         self._lost: dict[tuple[Ports, bool], Packet] = {}
+        """For each connection, the last dropped segment with data (``True``) and without."""
         self._held: list[tuple[float, int, Packet]] = []
+        """A heap of the delayed packets: (time of delivery, number of arrival, packet)."""
         self._arrivals = itertools.count()
         self._last_due_s: dict[Ports | None, float] = {}
+        """When each connection's newest packet is due; ``None`` stands for all that is not TCP."""
 
     @property
     def next_due_s(self) -> float | None:
