@@ -84,6 +84,9 @@ def reading_positions(step: Call, answer: Value, ops: range) -> tuple[int | None
 
     Either is ``None`` if the answer does not show it.  Positions are offsets in a log, and in a
     queue the numbers of operations: ``ops`` are those that began meanwhile, its own the first.
+
+    For example, a poll from offset 5 that gets the offsets 5 to 7 gives ``(None, 7)``. If it gets
+    nothing, it has found the end of the log, and gives ``(5, None)``.
     """
     match step, answer:
         case Dequeue(), None:  # The queue was empty.

@@ -391,7 +391,12 @@ class _KeyHistory:
     def _may_precede(
         self, steps: Iterable[_KeyStep[_Kind_co]], barriers: Iterable[_KeyStep[Any]]
     ) -> list[_KeyStep[_Kind_co]]:
-        """Return the ``steps`` that may precede all answered ``barriers``."""
+        """Return the ``steps`` that may precede all answered ``barriers``.
+
+        These are the *early* steps. A barrier is a step that hides or reveals the initial value,
+        such as a write: a step that began after the first barrier had completed cannot have come
+        first.
+        """
         if not self.in_real_time:
             return list(steps)
         first_end = min((step.op.completed for step in barriers if step.is_ok), default=FOREVER)

@@ -2,6 +2,10 @@
 
 A history may begin on a database that already holds data: after an earlier run, or with registers
 that start at 0.  Reads of that data are not a violation.
+
+The state is given as *contents*, such as {"x": 0}. It is also turned into *setup calls*, such as
+"write x 0", which bring a model into that state. A *store* is the set of keys that a transaction
+acts on; it is named by ``Txn.key``, which is mostly "".
 """
 
 from __future__ import annotations

@@ -393,7 +393,7 @@ def is_valid_answer_count(call: Call, count: int) -> bool:
 
 
 def as_txn(call: Call) -> Call:
-    """Return a call that can be a step as a transaction of that one step; any other as it is."""
+    """Wrap a read, a write or another possible step in a transaction; leave other calls alone."""
     return Txn("", (call,)) if isinstance(call, MicroOp) else call
 
 

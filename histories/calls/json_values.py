@@ -130,7 +130,11 @@ def _decode_tagged(data: Any) -> Any:
 
 
 def _with_placeholders(data: Any) -> Any:
-    """Replace users' calls, answers and values by stand-ins that msgspec accepts."""
+    """Replace users' calls, answers and values by stand-ins that msgspec accepts.
+
+    For example, ``{"f": "write", "key": "x", "value": {"$bytes": "00"}}`` gets the value ``None``,
+    and a user's call becomes a read of the key "". ``_restore_values`` undoes this.
+    """
     match data:
         case {"f": str(), "fields": dict()} if "key" not in data:
             return {"f": "read", "key": ""}

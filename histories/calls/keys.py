@@ -1,4 +1,8 @@
-"""Find the keys in calls and answers, and put a run's prefix before them."""
+"""Find the keys in calls and answers, and put a run's prefix before them.
+
+A run may put a prefix before all keys that its clients send, so that it does not meet the data of
+other runs in the same database. The history has the keys without it.
+"""
 
 from __future__ import annotations
 

@@ -194,7 +194,10 @@ def _plain_scalar(value: int | str | bytes | bytearray | memoryview) -> int | st
 
 
 def value_key(value: object) -> Hashable:
-    """Return a key that two frozen values share exactly when they are equal and of one type."""
+    """Return a key that two frozen values share exactly when they are equal and of one type.
+
+    For example, 1 gives ``(int, 1)``, and ``(1, True)`` gives ``((int, 1), (bool, True))``.
+    """
     if (kind := type(value)) in _ATOMS:
         return kind, value
     if isinstance(value, tuple):

@@ -1,4 +1,9 @@
-"""The assertions in a system's own code, as the Antithesis SDKs write them: JSON lines."""
+"""The assertions in a system's own code, as the Antithesis SDKs write them: JSON lines.
+
+An SDK writes a line when an assertion is evaluated (*hit*). It may also list the assertions that
+exist, whether or not they are ever reached; that is its *catalog*. Its *banner* is the line on
+standard output in which it names the file that it writes to.
+"""
 
 from __future__ import annotations
 

@@ -21,6 +21,9 @@ def connected_nodes(
 
     Nodes with the most cut links are dropped greedily, so the set need not be the largest. In a
     tie, the node ``prefer`` is kept.
+
+    Suppose that n0 is cut off from n1 and n2. Then n0 has two cut links and the others one each, so
+    n0 is dropped, and {n1, n2} remain.
     """
     rest, cuts = _running_and_cut(faults, nodes)
     while True:
@@ -92,6 +95,7 @@ def deposed_side(fault: FaultBegan, roles: Roles) -> frozenset[str]:
 
 
 def _would_depose(leader: str, fault: FaultBegan, roles: Roles) -> bool:
+    """Return whether ``fault`` would leave others to take over, if ``leader`` were the leader."""
     group = roles.group_of(leader)
     if len(group) == 2:
         # A standby takes over by itself, so only the other roles need their majorities.

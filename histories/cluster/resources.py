@@ -21,7 +21,11 @@ _BROKEN_BY: Final = {
     **dict.fromkeys(("partition", "lossy", "calls:duplicate"), Resource.PEER_LINKS),
     "clock": Resource.CLOCKS,
 }
-"""The other faults of links also hit those of the clients."""
+"""The resource that each kind of fault needs.
+
+Other faults of links, such as "slow", are not listed. They also hit the links of the clients, so
+they take effect even if the nodes never talk to each other.
+"""
 
 
 def resource_of(kind: str) -> Resource | None:

@@ -7,6 +7,10 @@ fields (see ``partial_trace.py``).  Complete traces are checked by the order wit
 A line is one JSON object: ``{"type": "appended", "at": 81200, "index": 3, ...}``.  Every event is
 written before its effect becomes visible outside the node, and a "persisted" event only after the
 disk has confirmed the write.
+
+A *digest* is a hash by which checkers compare contents across nodes. The built-in cluster's
+followers fetch entries instead of being sent them: such a request is a *pull*, and the node that is
+asked is their *source*.
 """
 
 from __future__ import annotations

@@ -1,4 +1,14 @@
-"""Transactions as arrays: one row per transaction, and a second table with their steps."""
+"""Transactions as arrays: one row per transaction, and a second table with their steps.
+
+Suppose that one transaction appends 5 to x, and that a second one appends 6 and then reads x as
+[5, 6]. There are three steps, and two *versions*: 0 is (x, 5), and 1 is (x, 6).
+
+    offset        [0, 1, 3]                 the steps of each transaction
+    f             [WRITE, WRITE, READ]
+    argument      [0, 1, NO_VERSION]        the version that each step writes
+    seen_offset   [0, 0, 0, 2]              each step's part of ``seen``
+    seen          [0, 1]
+"""
 
 from __future__ import annotations
 
@@ -176,6 +186,7 @@ class _Builder:
         self.key, self.argument, self.version_key = (array("i") for _ in range(3))
         self.values: list[Value] = []
         self._versions: list[dict[Hashable, int]] = []
+        """For each key, the number of each of its versions, by ``fast_value_key``."""
         self._read_at = array("q")
         self._read = array("i")
         """The reads of registers: each one's index among all steps, and the version it saw.
@@ -190,6 +201,7 @@ class _Builder:
         for op in ops:
             call, outcome = op.call, op.outcome
             if type(outcome) is Indeterminate and outcome.code is Code.TOOK_EFFECT:
+                # Others have read its effect, so it committed, although no answer came.
                 outcome = Ok(*outcome.partial)
             self.index.append(op.index)
             self.invoked.append(op.invoked)
@@ -323,6 +335,7 @@ class _Builder:
         return NO_VERSION if is_initial else self._version(key, value)
 
     def _version(self, key: int, value: Value) -> int:
+        """Return the number of the version (``key``, ``value``); a new one gets the next number."""
         name = value if type(value) is int else fast_value_key(value)
         versions = self._versions[key]
         version = versions.get(name)

@@ -1,4 +1,12 @@
-"""Turn the entries of another tool's history into operations."""
+"""Turn the entries of another tool's history into operations.
+
+An *entry* is an invocation or a completion, as the file has it. Entries are first paired into
+calls, and a *codec* then says what each call means. Whatever cannot be used is *left out*, and
+counted by its reason.
+
+A file may have several sensible *readings*. For example, a read of nil may mean that the key was
+absent, or that its value is unknown. All readings are returned, the likeliest first.
+"""
 
 from __future__ import annotations
 
@@ -39,7 +47,16 @@ class Alternative(NamedTuple):
 
 
 class Assembled(NamedTuple):
-    """Another tool's history, converted to operations.  See ``read.ParsedHistory``."""
+    """Another tool's history, converted to operations.
+
+    Attributes:
+        left_out: The reasons why parts of the file were left out, each with a count.
+        notes: Sentences about how the file was read.
+        timed: True if the times are those of the file; otherwise they only give an order.
+        time_unit: The unit of the file's times; ``None`` if nothing shows it.
+        alternatives: The other readings of the file, if it is ambiguous.
+        with_nil_reads: If reads of nil were left out, the readings in which the key was absent.
+    """
 
     history: History
     left_out: tuple[tuple[str, int], ...]

@@ -1,4 +1,8 @@
-"""Read the history files of other tools: parse them into entries, then assemble a ``History``."""
+"""Read the history files of other tools: parse them into entries, then assemble a ``History``.
+
+An *entry* is one invocation or completion, in a form that is the same for all formats. An *export*
+is a run of Hearsay that was written as Jepsen's EDN; it holds the run's whole journal.
+"""
 
 from __future__ import annotations
 

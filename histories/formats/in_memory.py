@@ -81,6 +81,7 @@ def read_items(
 
 
 def _rebase_times(history: History) -> History:
+    """Count the times from the first invocation, unless they begin near 0 already."""
     origin = time_origin(history.ops[0].invoked) if history.ops else 0
     if not origin:
         return history

@@ -115,6 +115,8 @@ def _nemesis_times(
     """Yield when each entry of the nemesis happened, on the same time scale as the clients'."""
     numbers = [entry.number for entry in clients]
     for entry in nemesis:
+        # ``times`` covers only the clients. So take the next entry of a client, and go from its
+        # time by the difference between the two timestamps in the file.
         index = min(bisect_left(numbers, entry.number), len(clients) - 1)
         yield Nanos(max(times.nanos[index] + times.elapsed_ns(clients[index], entry), 0))
 

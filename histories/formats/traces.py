@@ -1,4 +1,9 @@
-"""Find and read the partial traces that the nodes of any system have written."""
+"""Find and read the partial traces that the nodes of any system have written.
+
+In a *partial* trace, a node writes as few kinds of events and fields as it likes. A line is *torn*
+if a kill cut it short. The restarted node then appends to that same line, as in ``{"type":
+"appen{"type": "booted"}``, so an event may have to be recovered from its end.
+"""
 
 from __future__ import annotations
 
@@ -111,7 +116,10 @@ def _parse_event(
 
 
 def _recover_torn_line(line: bytes) -> bytes | None:
-    """Return what a restarted node wrote after a torn event in ``line``; ``None`` if not torn."""
+    """Return what a restarted node wrote after a torn event in ``line``; ``None`` if not torn.
+
+    The result is empty if the line is torn and nothing follows.
+    """
     openings = [found.start() for found in _OPENING.finditer(line, 1)]
     for start in reversed(openings[-_OPENINGS_MAX:]):
         head = line[:start].rstrip(_PADDING)

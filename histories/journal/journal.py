@@ -162,6 +162,10 @@ def read_journal(path: Path, progress: Callable[[int], None] = lambda _: None) -
 
 
 def _unknown_fields(line: bytes, reencoded: bytes) -> Iterable[str]:
+    """Return the fields of ``line`` that its event has no use for.
+
+    The decoder drops them in silence, so they are found by encoding the event again.
+    """
     if line.startswith(reencoded):
         return ()
     return _dropped_fields(msgspec.json.decode(line), msgspec.json.decode(reencoded))

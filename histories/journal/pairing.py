@@ -119,6 +119,7 @@ class _HistoryBuilder(Struct):
             case Completed():
                 self.on_complete(event)
             case JournalHeader():
+                # This is a run. It has no final reads, unless ``LagChecked`` says when they began.
                 self.last_reads_from = FOREVER
                 self.locks_end_with_holder = event.locks_end_with_holder is True
                 return

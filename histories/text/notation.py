@@ -231,6 +231,7 @@ def formatter_for_times(timestamps: Iterable[Nanos], last: int) -> TimeFormatter
     if max(times, default=0) < _LOGICAL_TIME_MAX + _LOGICAL_TIME_PER_OP * last:
         return event_number
     for decimals in (3, 6):
+        # The times are nanoseconds, so 3 decimals of a second are -6 digits for ``round``.
         if len({round(time, decimals - 9) for time in times}) == len(times):
             return _seconds_formatter(decimals)
     return _seconds_formatter(9)

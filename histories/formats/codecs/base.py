@@ -1,4 +1,14 @@
-"""The base class of codecs for single objects, and helpers to convert keys, outcomes and values."""
+"""The base class of codecs for single objects, and helpers to convert keys, outcomes and values.
+
+A codec reads one call of another tool's file in three steps. Take ``:write ["x" 3]``:
+
+1. ``split_key`` separates the key "x" from the *argument* 3.
+2. ``decode_call`` makes ``Write("x", 3)`` of these.
+3. If the call ended "ok", ``decode_answer`` interprets the completion's value, its *output*.
+
+Nothing is dropped in silence. To *name* something is to yield a ``LeftOut`` for it, which the
+verdict counts. A completion *fills in* its invocation if it has values where that has nil.
+"""
 
 from __future__ import annotations
 
@@ -260,6 +270,9 @@ def are_keyed(entries: Sequence[HistoryEntry]) -> bool:
     """Return whether every call has a key in its value, and at least one a ``[key value]`` pair.
 
     An answer may lack the key, unless it is a list: then nobody could tell it from a pair.
+
+    For example, ``:write [1 3]`` and ``:read [1 nil]`` are calls on the key 1. But if the file also
+    has a bare ``:write 3``, then ``[1 3]`` is just a value.
     """
     invocations = [entry for entry in entries if entry.type == "invoke"]
     answers = [entry for entry in entries if entry.type == "ok"]

@@ -95,6 +95,9 @@ class SubkeyCodec(SnapshotCodec):
     A read returns ``[k [...]]``.  The list has the name of each subkey ("k_0"), in reverse order
     of writing, and nil for an absent subkey.
 
+    Each subkey becomes a register that holds 1 once it is written. So ``[k [nil "k_0"]]`` is a
+    transaction that reads nil from "k.1", and then 1 from "k.0".
+
     Attributes:
         widths: The number of subkeys of each key, as far as reads show it.
         has_names: True if any read shows the name of a subkey. Then nobody wrote any other value.

@@ -65,6 +65,9 @@ class RegisterCodec(ObjectCodec):
     call that returns the old value, such as a swap, is a compare-and-set of exactly that value. An
     ``:insert 3`` succeeds only if the key is absent, so it is a compare-and-set from nil.
 
+    If ``:write 40`` is completed with 101, that may be a mere receipt, or what the write really
+    stored. Each way to read all such writes of a file is an *interpretation*.
+
     Attributes:
         written: The key and value of every invocation of a write.
         interpretations: What the writes may have stored; this codec goes by the first.

@@ -54,7 +54,11 @@ UNREPORTED_READS: Final = LeftOut(
 
 
 class _FileSteps:
-    """The steps of all transactions in a file, which are looked at only if that is needed."""
+    """The steps of all transactions in a file, which are looked at only if that is needed.
+
+    Some steps cannot be understood by themselves. For example, only a later read shows whether an
+    insert of unknown outcome did anything. Keys and values are compared here as EDN text.
+    """
 
     def __init__(self, entries: Sequence[HistoryEntry] = ()) -> None:
         self._entries = entries
@@ -254,6 +258,7 @@ class TxnCodec:
         return Txn(DEFAULT_STORE if store is None else self.keys.of(store), micro)
 
     def _read_value(self, step: list[Data], entry: HistoryEntry) -> Value:
+        """Return what a read saw: the elements of a list, or the one value of a register."""
         value = step[2] if len(step) > 2 else None
         if "write" not in self.writes:
             return to_ordered_elements(value, entry)
@@ -349,6 +354,7 @@ def _writes_of(txn: Txn) -> tuple[MicroOp, ...]:
 
 
 def _is_sql(step: list[Data]) -> bool:
+    """Return whether ``step`` is an insert or an update, which may find nothing to do."""
     return step[:1] in (["insert"], ["update"])
 
 
@@ -356,6 +362,7 @@ def _effective_steps(invoked: list[list[Data]], completed: list[list[Data]]) -> 
     """Return the steps of an invocation without the SQL steps that its completion leaves out."""
     kept: list[list[Data]] = []
     for step in invoked:
+        # An SQL step was done if the completion has it in the next position.
         if not _is_sql(step) or completed[len(kept) : len(kept) + 1] == [step]:
             kept.append(step)
     return kept

@@ -103,6 +103,7 @@ _GETS: Final = frozenset({"get", "read"})
 def _decode_put(
     put: Put, output: Data, invocation: HistoryEntry, completion: HistoryEntry
 ) -> DecodedOp:
+    """Decode a put: ``Ok(True)`` if it wrote, ``Ok(False)`` on a mismatch, ``Ok()`` if either."""
     error = _error_text(completion, output)
     # A call that never returned is given the time of its invocation as its end.
     has_returned = completion.time is None or completion.time != invocation.time

@@ -154,6 +154,9 @@ def _infer_indeterminate_writes(
     """Add to ``stored`` the writes of unknown outcome; return how many values stay unexplained.
 
     Each value that is read, though no call stored it, goes to the earliest such write that fits.
+
+    Suppose that reads return [version value], that ``write 40`` has timed out, and that a later
+    read returns [101 40]. Then that write is taken to have stored [101 40].
     """
     explained = {_lookup_key(write.key, stored.get(write.number, write.value)) for write in writes}
     explained.update(_lookup_key(swap.key, swap.value) for swap in swapped)

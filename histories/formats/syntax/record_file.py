@@ -57,7 +57,7 @@ class RecordFile(Struct, frozen=True):
         text = ""  # What has been read, but not yet parsed; it begins at ``location``.
         location = FILE_START
         min_chars = 0
-        closing = ""  # See ``_parse_chunk``.
+        closing = ""  # The bracket that must end the file, if one list encloses all its entries.
         for piece in chain(self.source.blocks(progress), (None,)):  # ``None`` marks the end.
             text += piece or ""
             if piece is not None and len(text) < min_chars:

@@ -269,7 +269,11 @@ class _Store:
         return found
 
     def _condition_reads(self, operation: _Operation) -> Iterator[Data]:
-        """Yield the reads that the conditions of an answered transaction amount to."""
+        """Yield the reads that the conditions of an answered transaction amount to.
+
+        Suppose that a put wrote x = "a" at revision 7. If the condition "x was last changed at
+        revision 7" held, the transaction has in effect read "a" from x.
+        """
         request, output = operation.input.txn, operation.output.txn
         if request is None or output is None:
             return

@@ -116,6 +116,7 @@ class JepsenReader(Struct):
                 return int(name)
             case None:
                 self.notes.add(NO_PROCESS_NOTE)
+                # The call gets a client of its own, with a name that no file can contain.
                 name = f"\0{self._match_invocation(entry, number)}"
             case _:
                 pass

@@ -413,6 +413,7 @@ def _writes_returning_old(operations: Sequence[Operation]) -> set[str]:
                 sent_at = first_sent.get((str(operation.key), str(output)), inf)
                 was_written = sent_at <= _end_time(operation)
                 old_value_votes[operation.f] += 1 if was_written else -1
+    # If all answers of a function only repeat what was written, they are not old values.
     return {f for f, votes in old_value_votes.items() if votes >= 0} & differing
 
 
@@ -504,7 +505,11 @@ def _argument(f: str, request: _GoStruct) -> Data:
 
 
 def _answer(f: str, output: _GoStruct) -> Data:
-    """Return the answer in an Output; false stands for "not there" and for "not done"."""
+    """Return the answer in an Output; false stands for "not there" and for "not done".
+
+    A flag such as ``Found`` or ``Swapped`` is ``None`` here if the Output has no such field. An old
+    value is returned as ``{PREVIOUS: old}``, which the codec of registers understands.
+    """
     is_present, succeeded = output.flag(*_PRESENCE), output.flag(*_SUCCESS)
     answer: Data
     if f in READS or f in _DEQUEUES:
