@@ -186,7 +186,7 @@ def settings(which: str | Workload | None, texts: Iterable[str]) -> dict[str, Se
 
 
 def all_checkers(chosen: Workload) -> tuple[Checker, ...]:
-    """Return the checkers of a workload: that of its model, its own, and that it did enough."""
+    """Return all checkers: the model's, the workload's own, and one that enough was tested."""
     model = MODELS[chosen.model](None) if isinstance(chosen.model, str) else chosen.model
     checkers: list[Checker] = [] if model is None else [LinearizabilityChecker(model)]
     checkers += as_checkers(chosen.checkers, existing=checkers)

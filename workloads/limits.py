@@ -1,4 +1,8 @@
-"""The options that set limits on the metrics of a run: ``--option msgs-per-op-max=30``."""
+"""The options that set limits on the metrics of a run: ``--option msgs-per-op-max=30``.
+
+A *metric* is a number that a run measures, such as the messages per operation. Each has an option
+that sets its maximum. Only availability, the share of calls that succeed, has a minimum instead.
+"""
 
 from __future__ import annotations
 

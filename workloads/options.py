@@ -237,7 +237,7 @@ def _class_options(kind: type, base: type) -> tuple[Option, ...]:
 
 
 def _resolve(ancestor: type, name: str, annotation: object) -> Any:
-    """Return the type of one attribute; those of others may name what is not imported."""
+    """Resolve one annotation alone, since the class's others may name what is not imported."""
     holder = type("Alone", (), {"__annotations__": {name: annotation}})
     holder.__module__ = ancestor.__module__
     try:

@@ -121,6 +121,7 @@ class Calls:
         self._rest: Calls | None = None
 
     def next(self, context: Context) -> tuple[Decision, Generator]:
+        # The first time, take one call from the iterator; ``_first`` stays empty if it has ended.
         if self._rest is None:
             self._first, self._rest = tuple(islice(self._source, 1)), Calls(self._source)
         if not self._first:
@@ -152,6 +153,7 @@ class Repeat:
     def next(self, context: Context) -> tuple[Decision, Generator]:
         if self.times == 0:
             return EXHAUSTED, self
+        # ``current`` is the round in progress, or ``None`` if the next one has yet to begin.
         decision, after = (self.current or self.original).next(context)
         if not isinstance(decision, Exhausted):
             return decision, Repeat(self.original, self.times, after)
@@ -288,6 +290,7 @@ class EachWorker:
     copies: tuple[Generator | None, ...] = ()
 
     def next(self, context: Context) -> tuple[Decision, Generator]:
+        # The number of workers is known only now, so ``copies`` is empty before the first time.
         copies = list(self.copies) or [self.original] * context.concurrency
         until = FOREVER
         for process in context.free:

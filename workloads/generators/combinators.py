@@ -1,6 +1,9 @@
 """Less common ways to combine generators, after Jepsen's.
 
 The basic ones, and the rules that every generator obeys, are in ``generators.base``.
+
+A *worker* is one of the run's clients. After an unknown outcome it goes on under a new process
+number: with 5 workers, worker 2 is process 2, then 7, then 12.
 """
 
 from __future__ import annotations
@@ -212,6 +215,9 @@ def _to_local_process(process: ProcessId, workers: int, first: int, count: int) 
     """Convert a process ID of the whole run to the ID that one part of a ``Reserve`` sees.
 
     That part has ``count`` of the run's workers, from worker ``first`` on, and numbers them from 0.
+
+    Suppose that it has the workers 3 and 4 of 5. Then the processes 3, 4, 8 and 9 become 0, 1, 2
+    and 3.
     """
     generation, worker = divmod(process, workers)
     return ProcessId(generation * count + worker - first)

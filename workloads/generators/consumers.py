@@ -55,6 +55,7 @@ class Consumers:
         match completion.call, completion.outcome:
             case _, Indeterminate():
                 offsets.pop(process, None)
+            # A poll answers (offset, element, offset, element ...); ``last`` is its last offset.
             case Txn(key=key, micro=(Poll(),)), Ok(values=((*_, int() as last, _),)):
                 in_use = {log.name for log in inner.pool.keys}
                 known = {**offsets.get(process, {}), key: last + 1}
@@ -81,7 +82,7 @@ class _Consumer:
                 case ListCommitted(key=log), _:
                     # The committed message is polled again: some systems list the offset after it.
                     positions.setdefault(log, max(answer, 0) if isinstance(answer, int) else 0)
-                case Poll(key=log), (*_, int() as last, _):
+                case Poll(key=log), (*_, int() as last, _):  # The last offset and its element.
                     positions[log] = last + 1
                     commits.append(Commit(log, last))
                 case _:
@@ -100,6 +101,9 @@ class CommittingConsumers:
     that is retired has crashed: its successor knows nothing, and its last poll may be uncommitted.
 
     ``consumers`` has the latest process of each worker.
+
+    For example, a process lists the committed offsets of k0 and k2, which assigns it these logs. It
+    then polls both from there. If that delivers k0 up to offset 7, its next call commits 7 for k0.
     """
 
     inner: KeyedCalls

@@ -1,4 +1,11 @@
-"""The final reads of a run: every key is read from every node."""
+"""The final reads of a run: every key is read from every node.
+
+A *worker* is one of the run's clients, and talks to one node. In a *round*, the workers at each
+node share out the reads. If the nodes then disagree about a key, the next round reads it again.
+
+The driver may also *repeat* the final reads as a whole, if they turned out to be incomplete
+(``Context.repeats_reads``). One empty poll then no longer counts as the end of a log.
+"""
 
 from __future__ import annotations
 
@@ -100,7 +107,10 @@ def read_once(reads: Iterable[Call]) -> Generator:
 
 
 def may_be_chance(empty_answers: Sequence[Nanos], workers: int = 1) -> bool:
-    """Return whether empty answers in a row, given by their times, are too few to stop reading."""
+    """Return whether empty answers in a row, given by their times, are too few to stop reading.
+
+    With ``workers`` 0 they never are, so the first empty answer ends the reading.
+    """
     is_brief = empty_answers[-1] - empty_answers[0] < EMPTY_POLLS_NS
     return is_brief and len(empty_answers) < workers * EMPTY_POLLS_MAX
 
@@ -258,7 +268,11 @@ class _Round:
         return answered.issuperset(self.reads)
 
     def _assign_reads(self, context: Context) -> tuple[_Reader, ...]:
-        """Split the reads among the workers at each node."""
+        """Split the reads among the workers at each node.
+
+        With 6 workers and 3 nodes, the workers 0 and 3 talk to the first node. In the first round,
+        both make the ``RECENT_KEYS`` first reads, and each makes every second one of the rest.
+        """
         common = RECENT_KEYS if self.number == 1 else 0
         readers = []
         for worker in range(context.concurrency):

@@ -53,13 +53,22 @@ class KeyPool(Struct, frozen=True):
 
     @classmethod
     def of(cls, count: int, uses_max: int, usual_uses_max: int) -> KeyPool:
+        """Return a pool of ``count`` keys, each of which is replaced after ``uses_max`` uses.
+
+        ``usual_uses_max`` is the workload's default for that. If ``uses_max`` is higher, no key is
+        ever set aside.
+        """
         # Whoever asks for one key, or for keys that last longer, may have a system without others.
         can_set_aside = count > 1 and uses_max <= usual_uses_max
         keys = tuple(KeyState(f"k{number}") for number in range(count))
         return cls(keys, next_number=count, uses_max=uses_max, can_set_aside=can_set_aside)
 
     def adapted_to(self, context: Context) -> KeyPool:
-        """Set aside the keys that must be left alone, or take them back to test the recovery."""
+        """Set aside the keys that must be left alone, or take them back to test the recovery.
+
+        The former are ``context.protected_keys``. ``context.keeps_keys`` is true after healing,
+        while the run tests whether the keys in use are served again.
+        """
         if context.keeps_keys:
             return structs.replace(self, keys=self.keys + self.set_aside, set_aside=())
         if not self.can_set_aside:
@@ -75,6 +84,7 @@ class KeyPool(Struct, frozen=True):
         return pool
 
     def after_use(self, at: int, *, keeps_key: bool) -> KeyPool:
+        """Record a new call on key no. ``at``; replace a used-up key unless ``keeps_key``."""
         key = self.keys[at]
         if key.calls + 1 - key.failed >= self.uses_max and not keeps_key:
             return self.with_new_key(at)

@@ -38,6 +38,7 @@ class CasRegisterWorkload(Register):
     )
 
     def call(self, key: KeyState, process: ProcessId, number: int) -> Call:
+        # ``Register`` chooses the kind of call from the last two digits, and we use the others.
         rest = number // 100
         value = self.value_min + choose_index(self.value_distribution, self.values, rest)
         match super().call(key, process, number):

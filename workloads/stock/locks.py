@@ -83,6 +83,9 @@ class LockCalls:
     *keepers*: each takes a new lock, and keeps it until other workers have tried to take it
     ``CHALLENGES`` times.  Tries during a fault do not count, so the lock outlasts the fault, and a
     system that has forgotten it is caught giving it to a second holder.
+
+    No lock is kept while ``Context.keeps_keys`` is true, that is, while the run tests whether the
+    healed system has recovered.
     """
 
     acquire: Generator
@@ -90,6 +93,7 @@ class LockCalls:
     keepers_percent: int
     releases: tuple[PendingRelease, ...] = ()
     calls: int = 0
+    """The number of acquisitions so far; it numbers the new locks, and spaces the challenges."""
     workers: int = 1
     is_served: bool = False
     """Whether the latest acquisition succeeded; a system that is down refuses a kept lock, too."""

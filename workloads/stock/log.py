@@ -82,6 +82,7 @@ class LogCalls:
     def next(self, context: Context) -> tuple[Decision, Generator]:
         if not context.free:
             return PENDING, self
+        # Each choice uses other bits of the random number.
         number, rng_state = next_random(self.rng_state)
         sent = self.sent
         call: Call

@@ -66,6 +66,8 @@ class MiniCalls:
             return PENDING, self
         pool = self.pool.adapted_to(context)
         keys = pool.keys
+        # Choose two different keys, and half the time use only the first. Each choice uses other
+        # bits of the random number.
         number, rng_state = next_random(self.rng_state)
         first = number % len(keys)
         other = (first + 1 + (number >> 16) % (len(keys) - 1)) % len(keys)

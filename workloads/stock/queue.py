@@ -71,8 +71,9 @@ class Drain:
         unknown: The dequeues of unknown outcome so far.
         empty: The times of the empty answers since the last element.
         workers: 0 in the first drain, where one empty answer ends a queue.  If the drain is
-            repeated because elements are missing, it is the number of workers; see
-            ``may_be_chance``.
+            repeated because elements are missing, it is the number of workers.  An empty answer
+            may then be chance, so a queue ends only after many in a row for each worker, or
+            after 200 ms of them (``may_be_chance``).
     """
 
     keys: tuple[str, ...]
@@ -146,6 +147,7 @@ class QueueCalls:
             or is_filling
             or decision.process % workers not in connected
         ):
+            # All elements are numbered here, so that the added ones are unique, too.
             decision = Invoke(decision.process, Enqueue(decision.call.key, calls))
         return decision, QueueCalls(
             inner, self.backlog, self.waiting, calls, connected, fault_steps, workers
@@ -160,6 +162,7 @@ class QueueCalls:
             case Enqueue(), Ok():
                 waiting += 1
             case _, Ok(values=taken):
+                # ``waiting`` is only an estimate, which starts over when a queue is found empty.
                 waiting = waiting - 1 if taken else 0
             case _:
                 pass

@@ -62,6 +62,7 @@ class SequentialCalls:
         number, rng_state = next_random(self.rng_state)
         after = replace(self, rng_state=rng_state)
         if self.groups and number % 100 < self.workload.reads_percent:
+            # Read one of the newest groups: at most twice as many as there are workers.
             recent_count = min(self.groups, 2 * context.concurrency)
             group = self.groups - 1 - (number >> 32) % recent_count
             return Invoke(process, _reverse_read(group, self.workload.registers)), after

@@ -47,7 +47,9 @@ class WatchWorkload(LogsWorkload):
         if number % 100 < self.reads_percent:
             skips_to_latest = number // 100 % 100 < self.anew_percent
             latest = key.observed if skips_to_latest and isinstance(key.observed, int) else None
+            # Without a start, ``Consumers`` lets the poll continue the process's previous one.
             return Txn(key.name, (Poll(key.name, latest),))
+        # Each write has ``events_max`` numbers of its own, so that no event recurs.
         first = key.unique_value * self.events_max
         count = 1 + number // 100 % self.events_max
         return Txn(key.name, tuple(Send(key.name, first + event) for event in range(count)))
