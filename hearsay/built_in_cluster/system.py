@@ -192,6 +192,7 @@ class GossipRaft(Tuning, Replicated, Reconfigurable, Simulated):
         # The fault "connections:limit" needs many connections to refuse.
         is_limited = "connections:limit" in options.faults
         is_busy = options.rate_hz >= SHARING_RATE_MIN_HZ and not is_limited
+        # Processes from this number on share connections; see ``SHARING_RATE_MIN_HZ``.
         self._first_sharing_process: float = options.concurrency
         if is_limited:
             self._first_sharing_process = math.inf

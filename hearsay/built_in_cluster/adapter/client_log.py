@@ -32,8 +32,9 @@ _ENCODER: Final = msgspec.json.Encoder()
 class Attempt(msgspec.Struct, kw_only=True, omit_defaults=True):
     """One request that ``client`` sent to ``node`` for an operation.  Times are in nanoseconds.
 
-    ``returned`` is ``None`` if no answer came; then ``answer`` may say why.  ``index`` is where
-    in the log a gateway says that the write is.
+    ``returned`` is ``None`` if no answer came; then ``answer`` may say why.  ``index`` is the
+    write's position in the Raft log.  It is set only for a write that went through a gateway, the
+    HTTP front end of the cluster.
     """
 
     client: str

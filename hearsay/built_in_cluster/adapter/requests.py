@@ -79,10 +79,11 @@ class UnsupportedCall(BadInput):
 
 
 def consistencies_of(reads: str) -> tuple[Consistency, ...]:
-    """Return the ways in which each read is made in turn, by ``--reads``; the last one counts.
+    """Return the consistencies with which a client sends each read, for a value of ``--reads``.
 
-    The lease reads of "mixed" only wait at the leader beside the linearizable ones of other
-    clients, which must stay right even when a wrong clock has broken the lease.
+    With "mixed", a client sends a lease read, discards its answer, and then sends a linearizable
+    read.  So the leader has both kinds waiting at once.  The linearizable reads must stay right
+    even when a wrong clock has broken the lease.
     """
     if reads == "mixed":
         return Consistency.LEASE, Consistency.LINEARIZABLE
@@ -108,6 +109,7 @@ def request_of(call: Call, workload: str, reads: Consistency = Consistency.LINEA
 
 
 def _raw_request(call: Call) -> Request:
+    """Translate a call of the workload "log", which uses the *raw* Raft log instead of keys."""
     match call:
         case Read():
             return ReadLog(core.LogIndex(1), ENTRIES_MAX)
@@ -319,7 +321,10 @@ def _ok(call: Call, values: tuple[core.Value, ...]) -> Outcome:
 
 
 def _rows(scan: Scan, values: Iterator[core.Value]) -> tuple[object, ...]:
-    """Return the answer to ``scan``; take one of ``values`` for each key in its range."""
+    """Return the answer to ``scan``: the flat tuple (key, value, key, value, ...).
+
+    This consumes one of ``values`` for each key in the range, and omits the keys without a value.
+    """
     rows = zip(keys_in_range(scan), values, strict=False)
     return tuple(part for row in rows if row[1] is not None for part in row)
 

@@ -36,6 +36,10 @@ class SessionClient:
 
     Read requests use the consistency levels given as ``reads``, unless the workload itself
     asks for a level weaker than linearizable.  A ``gateway`` gets the calls that it has routes for.
+
+    Attributes:
+        asked: The node to which the last call finally went; "" if that is unknown, as it is for a
+            call through the gateway.
     """
 
     def __init__(

@@ -74,6 +74,7 @@ def _election_wait(node: NodeId, statuses: Statuses) -> Wait:
             node, (), f"it does not campaign, because it still {describe_known_leader(status)}"
         )
 
+    # Group the other voters by their reason to refuse.  Those under ``None`` have no reason.
     refusing: dict[str | None, list[NodeId]] = {}
     for voter in others:
         refusing.setdefault(_vote_refusal_reason(voter, status, statuses), []).append(voter)
@@ -225,7 +226,9 @@ def _format_position(position: Position) -> str:
 def disconnected_reason(nodes: tuple[NodeId, ...], statuses: Mapping[NodeId, Status]) -> str | None:
     """Describe the first node that gave no status or cannot hear a peer, or return ``None``."""
     if unsettled_reason(nodes, statuses) is None:
-        return None  # With plain heartbeats, followers never hear each other.
+        # A settled cluster counts as connected.  If its heartbeats are "plain" instead of gossip,
+        # followers never hear each other, and the test below would always fail.
+        return None
     for node in nodes:
         status = statuses.get(node)
         if status is None:

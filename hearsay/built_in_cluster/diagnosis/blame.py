@@ -2,6 +2,9 @@
 
 The node on which a violation shows has often only copied bad data from another node. Each
 function returns ``NO_DIAGNOSIS`` unless the traces prove its diagnosis.
+
+Followers *pull* entries from a *sync source*, which is the leader or another follower.  They learn
+the *commit point*, the last committed entry, from that source or from gossip.
 """
 
 from __future__ import annotations
@@ -42,6 +45,7 @@ RULE_VOTERS_FROM_LOG: Final = (
 def diagnose_commit(run: ClusterTraces, node: str, at_ns: int) -> Diagnosis:
     """Explain why, at ``at_ns``, a follower committed an entry that no leader had committed."""
     commits = run.events(node, Committed, at_ns, at_ns)
+    # Only the commit of a leader has a ``leader_term``.
     if not commits or any(commit.leader_term is not None for commit in commits):
         return NO_DIAGNOSIS
 
@@ -242,6 +246,7 @@ def diagnose_snapshot(run: ClusterTraces, node: str, at_ns: int) -> Diagnosis:
 
     # One node is to blame only if there are two digests, and several nodes share the other one.
     outliers, *others = sorted(nodes_by_digest.values(), key=len)
+    # So ``outliers`` must hold one node, and ``others`` must hold one set of several nodes.
     if len(outliers) == len(others) == 1 and len(others[0]) > 1:
         message = (
             f"{format_nodes(others[0])} agree on that snapshot, and"

@@ -2,6 +2,9 @@
 
 Live nodes do not record messages, so the arrows are derived from what the traces prove: votes,
 entries pulled from a sync source, commit indices learned from the leader, and answers to clients.
+
+An ``Arrow`` is one message in the report's diagram.  A node's *sync source* is the node from which
+it pulls entries.
 """
 
 from __future__ import annotations
@@ -93,7 +96,7 @@ class _TraceIndex:
         self.campaigned_at: dict[tuple[str, int], int] = {}
         self.elected_at: dict[tuple[str, int], int] = {}
         self.appended: dict[str, dict[tuple[int, int], int]] = {}
-        self._leader_commits: list[tuple[int, int, str]] = []
+        self._leader_commits: list[tuple[int, int, str]] = []  # (index, time, leader)
         for node in sorted(traces):
             entries = self.appended.setdefault(node, {})
             for event in traces[node]:

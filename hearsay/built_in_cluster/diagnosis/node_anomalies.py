@@ -56,6 +56,10 @@ class NodeDiagnoser:
     Args:
         faults: The faults of the run that took effect.
         traces: The events of every node; their times are on the clock of the faults.
+
+    Attributes:
+        skewed_nodes: The nodes whose clocks a fault has shifted.  The times in their traces cannot
+            be compared with those of other nodes or of faults.
     """
 
     def __init__(

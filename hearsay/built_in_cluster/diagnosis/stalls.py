@@ -1,4 +1,8 @@
-"""Diagnose a cluster that made no progress: say what its nodes did, and since when."""
+"""Diagnose a cluster that made no progress: say what its nodes did, and since when.
+
+In this cluster a follower (the *puller*) asks for entries with *pulls*.  The node that it asks is
+its *sync source*, which is the leader or another follower.
+"""
 
 from __future__ import annotations
 
@@ -228,6 +232,7 @@ def _diagnose_stuck_pull(run: ClusterTraces, node: str, healed_ns: int, until_ns
     """Return a diagnosis if ``node`` kept waiting on a source that was ahead but sent nothing."""
     source = run.source(node, until_ns)
     index, term = run.last_entry(node, until_ns)
+    # Find the times at which the source's log was newer than the one that ``node`` has at the end.
     # The timeline has (index, term), but logs compare by term first.
     source_log = run.timeline.logs.get(source, ())
     ahead = [point.at for point in source_log if point.value[::-1] > (term, index)]

@@ -67,11 +67,12 @@ def replay_log(events: Iterable[NodeEvent]) -> dict[int, int]:
             case Truncated(from_index=index):
                 log = {kept: term for kept, term in log.items() if kept < index}
             case Booted(last_index=index, last_term=term) if log.get(index) == term:
+                # The node restarted with a prefix of its log; the rest did not survive.
                 log = {kept: term for kept, term in log.items() if kept <= index}
             case (
                 Booted(last_index=index, last_term=term) | SnapshotInstalled(index=index, term=term)
             ) if log.get(index) != term:
-                log = {index: term}
+                log = {index: term}  # This is another log, of which only the last entry is known.
             case _:
                 pass
     return log

@@ -55,7 +55,8 @@ class _Entry:
 class _State:
     """A node's state when a request was sent to it: its last applied index, and its role in words.
 
-    ``role`` is "" if the node restarted or changed its role before it answered.
+    ``role`` is "" if the node restarted or changed its role before it answered.  ``may_lead`` is
+    false only if the node certainly was no leader during the whole request.
     """
 
     applied: int
@@ -86,7 +87,9 @@ class TraceDiagnoser:
         self._attempts = attempts
         self._node_diagnoser = NodeDiagnoser(history.effective_faults, traces)
         self._entries: dict[int, _Entry] = {}
+        """The entry of each acknowledged write, by the index of its operation."""
         self._applied: dict[int, dict[int, str]] = {}
+        """A node that applied an entry, by log index and then by term.  Two terms are a bug."""
         for node in sorted(traces):
             for event in traces[node]:
                 if isinstance(event, Applied):
@@ -112,6 +115,7 @@ class TraceDiagnoser:
         if not self._traces:
             return diagnose_by_faults(self._history, anomaly)
         answered = [op for op in ops if isinstance(op.outcome, Ok)]
+        # The culprit is the operation that got the impossible answer.
         if (culprit := culprit_of(anomaly, answered)) is None:
             return NO_DIAGNOSIS
 
@@ -243,7 +247,7 @@ class TraceDiagnoser:
             if isinstance(event, Appended)
         }
         own = digests.get((entry.index, entry.term))
-        copies: dict[int, int] = {}
+        copies: dict[int, int] = {}  # The time at which each copy was applied, by its log index.
         for event in trace:
             if isinstance(event, Applied) and digests.get((event.index, event.term), -1) == own:
                 copies.setdefault(event.index, event.at)

@@ -1,4 +1,7 @@
-"""Turn the report of a simulated run's audits into a verdict, and store it with the run."""
+"""Turn the report of a simulated run's audits into a verdict, and store it with the run.
+
+An *audit* checks a single step of a node while the simulation runs; see docs/audits.md.
+"""
 
 from __future__ import annotations
 

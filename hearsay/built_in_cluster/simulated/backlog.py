@@ -27,6 +27,8 @@ def check_backlog(traces: Mapping[str, Sequence[NodeEvent]], entries_max: int) -
     """
     peak = appended = 0
     for node in sorted(traces):
+        # The indexes that the node has appended as leader, and not committed yet.  This is ``None``
+        # while the node does not lead.
         uncommitted: deque[int] | None = None
         for event in traces[node]:
             match event:

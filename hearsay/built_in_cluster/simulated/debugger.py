@@ -4,6 +4,8 @@ A *step* is a call from the simulator into the cluster's own code: ``Node.step``
 ``Node.tick``, a write of the storage, and so on. A step shows only afterwards that it was wrong. So
 one simulation records all steps, and a second one, which is the same, stops before that one.
 Both use Python's hook for debuggers, so that no other run pays for this.
+
+An *audit* is the simulator's check of a step, which runs right after it.
 """
 
 from __future__ import annotations
@@ -65,7 +67,8 @@ class RecordedStep:
         targets: The nodes and clients to which it has decided to send a message.
         error: The last exception that came up in this step, and in no step before.
         broken: The audit that it has failed.
-        is_helper: True if it has returned, and was neither the node's nor a part of a task.
+        is_helper: True if it was an ordinary function that returned, and no method of ``Node`` or
+            coroutine.  A failed audit is blamed on such a step only if there is no other.
     """
 
     id: StepId
@@ -177,6 +180,12 @@ class _Tracer:
             sys.settrace(outer)
 
     def _on_call(self, frame: FrameType, _event: str, _value: object) -> TraceFunction | None:
+        """Handle a function call, as the hook of ``sys.settrace``.
+
+        Python sends the later events of ``frame`` to the function that this returns.  For an
+        "exception" their ``value`` is (type, exception, traceback); for a "return" it is the
+        result.
+        """
         now, code = self._scheduler.now, frame.f_code
         if now > self._until_ns:
             sys.settrace(None)
@@ -203,6 +212,7 @@ class _Tracer:
         return frame.f_trace
 
     def _audited_step(self, audit: Audit) -> RecordedStep:
+        """Return the step to blame for ``audit``, which has failed just now."""
         recent = [step for step in self.steps if step.id.at_ns == self._scheduler.now]
         named = [
             step for step in recent if step.id.code.co_qualname == _AUDITED_FUNCTIONS.get(audit)
@@ -227,6 +237,10 @@ class _Tracer:
         return frame.f_trace
 
     def _note_output(self, step: RecordedStep, node: Node, result: object) -> None:
+        """Record the events and messages that ``step`` has produced.
+
+        The node's outbox may still hold the output of earlier steps, so only new objects count.
+        """
         outbox = node.state.outbox
         events = [*outbox.state_events, *outbox.send_events]
         sends = [(target, body) for target, _, body in outbox.sends]

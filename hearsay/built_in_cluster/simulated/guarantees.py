@@ -120,6 +120,10 @@ def _election_rounds(simulation: ClusterOptions, node: NodeConfig) -> int | None
     spread_ns = node.election_timeout_max_ns - node.election_timeout_min_ns
     if vote_request_ns >= spread_ns:
         return None
+
+    # For example, a request takes 10 ms and time-outs are spread over 100 ms.  With three nodes, an
+    # election is clean with probability 0.9 ** 2 = 0.81, and n elections in a row are split with
+    # 0.19 ** n.  The result is the first n at which that falls to ``FALSE_ALARM_PROBABILITY``.
     p_no_split = (1 - vote_request_ns / spread_ns) ** (simulation.nodes - 1)
     if p_no_split == 1:  # As with a single node.
         return ELECTION_ROUNDS_MIN

@@ -189,6 +189,7 @@ def simulate(
         reads=consistencies_of(options.reads),
     )
 
+    # A *branch* is a time at which the run goes on with another seed, to vary an earlier run.
     def reseed(at_ns: int) -> None:
         """Sample all further random choices from the seed of the branch at ``at_ns``."""
         seed = options.branches[at_ns]

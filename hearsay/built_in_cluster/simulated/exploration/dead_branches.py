@@ -44,6 +44,8 @@ def _round(
     def elections(least: float, most: float) -> Nanos:
         return Nanos(int(rng.uniform(least, most) * election_ns) // MS * MS)
 
+    # The three steps are those of the example above, in which ``site`` is n3 and n4.  The trigger
+    # ``LogsLine`` makes a fault wait until one of its nodes traces a matching event.
     site = tuple(sorted(rng.sample(nodes, len(nodes) // 2)))
     rest = Named(tuple(node for node in nodes if node not in site))
     yield TimedFault(

@@ -3,6 +3,8 @@
 Such faults do harm only in a narrow range: a leader that is a little slow is worse than one that is
 very slow, and is replaced.  So their strength is sampled around the election time-out, and they
 last for longer than the cluster may stall.
+
+A ``Relay`` is a follower from which another follower pulls entries.
 """
 
 from __future__ import annotations

@@ -1,4 +1,7 @@
-"""The sampled settings of a simulated run, which an explorer may adjust."""
+"""The sampled settings of a simulated run, which an explorer may adjust.
+
+An *explorer* is a strategy that turns a seed into a plan; ``explorers.py`` lists them.
+"""
 
 from __future__ import annotations
 

@@ -108,7 +108,10 @@ SNAPSHOT_BYTES_MAX: Final = 200_000
 """The size of a large snapshot of small entries: sessions keep the long lists that they read."""
 
 HUB_EXTENSION_MAX_S: Final = 30
-"""A longer stall would cost several ordinary runs; ``--explore long`` has time for those."""
+"""``_extend_hub`` lengthens a run only if the cluster may stall for at most this long.
+
+A longer stall would cost several ordinary runs; ``--explore long`` has time for those.
+"""
 
 FAULT_FREE_CALLS_MIN: Final = 75
 """A run is lengthened until its fault-free time suffices for this many calls.
@@ -129,7 +132,9 @@ def sample_plan(
     Args:
         given: The options that the caller fixes, by field name. Options that are missing or
             ``None`` are sampled from the seed.
-        adjust: Changes the sampled settings.
+        adjust: Changes the sampled settings, for a caller that designs its own kind of run.  If it
+            is given, then queue limits, large entries and long links are not sampled, and the run
+            is never extended.
 
     Raises:
         BadInput: One of the given options is wrong.
@@ -280,6 +285,7 @@ def _sample_options(rng: random.Random, workload: Workload) -> dict[str, Setting
         "key-distribution": rng.choice(("uniform", "uniform", "zipf", "hot")),
         "deletes-percent": rng.choice((0, 0, DELETES_PERCENT)),
     }
+    # An option that the workload does not have is left out, too.
     known = {option.name: option.default for option in options(workload)}
     return {name: value for name, value in sampled.items() if known.get(name, value) != value}
 
@@ -297,6 +303,7 @@ def _sample_pace(rng: random.Random, node: NodeSettings) -> FaultTiming:
     the middle of elections.
     """
     election_max_ns = int(node["election_timeout_max_ns"] or 0)
+    # All numbers below count in ``unit_ns``: a millisecond, or 1/2000 of the election time-out.
     shortest, recovery = rng.choice(((2000, 1500), (500, 1500), (500, 200), (100, 100)))
     unit_ns = rng.choice((MS, election_max_ns // 2_000))
     return FaultTiming(
@@ -454,8 +461,9 @@ def _extend_for_min_calls(plan: SimulatedPlan, draft: PlanDraft) -> SimulatedPla
 def _extend_hub(plan: SimulatedPlan) -> SimulatedPlan:
     """Lengthen the first hub that isolates the leader, so that it outlasts the allowed stall.
 
-    Only the hub's center can then win an election.  If the fault ended sooner, a cluster that
-    fails to elect it would go unnoticed.
+    A *hub* is a partition in which nodes reach only one node, the center.  So only the center can
+    win an election.  If the fault ended sooner, a cluster that fails to elect it would go
+    unnoticed.  All that follows the hub is delayed by the added time.
     """
     allowed_s, steps = stall_max_s(plan), plan.schedule.steps
     hubs = (step for step in steps if isinstance(step.fault, Hub) and step.fault.isolates_leader)

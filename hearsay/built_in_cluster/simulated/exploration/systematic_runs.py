@@ -4,6 +4,10 @@ Among many random faults, one hides the effects of another, and a rare variant m
 up for minutes. Here consecutive seeds go through a list of cases, so that any stretch of seeds as
 long as the list has tried them all. For example, the seed 7 of ``alone`` stands for 3.5 s
 of a cluster with small limits, in which only the eighth of the ``CASES`` happens, a few times.
+
+Each public function is an *explorer*, which ``--explore`` selects: it turns a seed and the options
+that the user has ``given`` into a plan.  A *variant* is one form of a kind of fault, such as
+"kill:loop".  *Churn* is a stream of administrative requests, such as transfers of leadership.
 """
 
 from __future__ import annotations
@@ -130,6 +134,7 @@ _SMALL_LIMITS: Final[dict[str, tuple[Any, ...]]] = {
 }
 """Like ``_SMALL_SETTINGS``, values that a few seconds with some hundred calls reach."""
 
+# In a chain, followers may pull entries from other followers.  In a star, all pull from the leader.
 _CHAINS: Final[tuple[NodeSettings, ...]] = (
     {},
     {"children_max": 1},
@@ -234,7 +239,8 @@ def long_faults(seed: int, given: GivenOptions) -> SimulatedPlan:
 def aged(seed: int, given: GivenOptions) -> SimulatedPlan:
     """Return the plan of a run whose log grows to about 1,800 entries, under large limits.
 
-    Small limits stand in for age only in code that has them as settings.
+    Other runs imitate an old cluster with small limits.  That reaches only the code whose limits
+    are settings, so this run makes a log that is really long.
     """
     rng = derive_rng(seed, "aged")
 
@@ -268,7 +274,10 @@ def aged(seed: int, given: GivenOptions) -> SimulatedPlan:
 
 
 def branches(seed: int, given: GivenOptions) -> SimulatedPlan:
-    """Return the plan of a run in which five nodes repair dead branches, in small batches."""
+    """Return the plan of a run in which five nodes repair dead branches, in small batches.
+
+    A *dead branch* is the tail of a log that will never be committed.
+    """
     rng = derive_rng(seed, "branches")
 
     def adjust(draft: PlanDraft) -> PlanDraft:
@@ -433,7 +442,11 @@ def _dense_plan(
     election_ns: int = _ELECTION_NS,
     topologies: Sequence[NodeSettings] = _TOPOLOGIES,
 ) -> SimulatedPlan:
-    """Sample a run with ``faults`` and ``options``, unless the user has ``given`` others."""
+    """Sample a run with ``faults`` and ``options``, unless the user has ``given`` others.
+
+    The settings are made in four layers, of which each overrides those before it: the random draft
+    of ``sample_plan``, ``_densify``, ``adjust``, and at last ``options`` and ``given``.
+    """
     rng = derive_rng(seed, "ordered")
     nodes_needed = (NODES_MIN[kind] for kind in faults)
     chosen = options | {"nodes": max(options.get("nodes", 3), *nodes_needed)}
@@ -441,7 +454,8 @@ def _dense_plan(
         size = given.get("nodes") or chosen["nodes"]
         chosen["faults"] = tuple(kind for kind in dict.fromkeys(faults) if NODES_MIN[kind] <= size)
 
-    # These two use what no other workload does: the deletion of keys, and the raw log.
+    # Half of the runs get "register" or "log", because only these delete keys and use the raw log.
+    # ``None`` leaves the choice to ``sample_plan``.
     workload = rng.choice(("register", "register", "log", None, None, None))
     if workload is not None and given.get("workload") is None and "workload" not in options:
         chosen["workload"] = workload

@@ -146,6 +146,7 @@ class Regression(Struct, frozen=True, kw_only=True):
         """
         untested = 0
         # Some replay must serve each of these functions, and show each of these hits.
+        # A function is the name of a call, such as "read"; a hit is one of ``leader_hits``.
         unserved = _functions(step.call for step in self.calls if _must_succeed(step.call))
         missed = set(self.leader_hits)
         for plan in map(without_bug, self.replays()):
@@ -230,6 +231,7 @@ def _is_tolerable(verdict: Verdict) -> bool:
 def regression_of(plan: SimulatedPlan, failure: Signature) -> Regression:
     """Return the regression test of a plan that was shrunk."""
     script = script_of(plan)
+    # These are the positions of the faults that target the leader at a fixed time.
     aimed = {
         number
         for number, step in enumerate(faults_of(plan))
@@ -270,6 +272,10 @@ def lasting_regression(shrinker: Shrinker, is_out_of_time: Callable[[], bool]) -
 
 
 def _seeds_needed(regression: Regression, is_out_of_time: Callable[[], bool]) -> int:
+    """Measure how often ``regression`` fails with other seeds, and return how many its test needs.
+
+    The result is ``SEEDS_MAX`` if no trial failed.
+    """
     outcomes: list[bool] = []
     for plan in islice(variations(regression.plan, regression.election), 1, 1 + TRIALS_MAX):
         if sum(outcomes) == FAILURES_WANTED or is_out_of_time():

@@ -6,6 +6,10 @@ candidate must not be invalid with correct nodes.
 
 Much in a run depends on chance, and each step that is dropped changes all later random choices. So
 some candidates are also tried with a few other seeds.
+
+The search first replaces the workload by a *script*, a fixed list of calls, from which it can drop
+some.  The *headline* of a run is its most important anomaly.  An *audit* is the simulator's check
+of a single step of a node; a run that is shrunk for one is cut off as soon as the audit fails.
 """
 
 from __future__ import annotations
@@ -82,8 +86,11 @@ NODES_MIN: Final = 3
 class _Outline(NamedTuple):
     """What a reader is shown of a failure; a smaller run must show the same.
 
-    ``rule`` is the name of the invariant behind the headline if it is one of Raft's properties, or
-    is shown with two logs. ``has_cause`` is true if a wrong step is known.
+    Attributes:
+        signature, severity: Those of the headline.
+        rule: The name of the invariant behind the headline, if that is one of Raft's properties or
+            is shown with two logs.  Otherwise it is "", and a smaller run may break any rule.
+        has_cause: True if the wrong step of a node is known.
     """
 
     signature: Signature
@@ -265,6 +272,7 @@ class Shrinker:
 
     def _record_script(self) -> None:
         """Replace the workload of ``best`` by a script: a fixed list of the clients' calls."""
+        # Here and in all passes below, ``fails`` makes the progress: it assigns to ``best``.
         if self.best.script is None and not any(map(self.fails, self._scripts())):
             raise BadInput(
                 "the run cannot be shrunk: it no longer fails when its recorded calls are replayed"
@@ -364,6 +372,11 @@ class Shrinker:
         items: Callable[[SimulatedPlan], tuple[Item, ...]],
         with_items: Callable[[SimulatedPlan, Iterable[Item]], SimulatedPlan],
     ) -> None:
+        """Drop as many of the ``items`` of ``best`` as possible, by delta debugging.
+
+        ``with_items`` returns a copy of a plan that has only the given items.
+        """
+
         def fails(chosen: tuple[Item, ...]) -> bool:
             # A candidate that drops at least half of the items is worth trying with other seeds.
             drops_half = 2 * len(chosen) <= len(items(self.best))
@@ -438,6 +451,7 @@ class Shrinker:
             gap_ns = times[index] - (times[index - 1] if index else 0)
             # The first step waits for an election, which may come earlier with another seed.
             fails = self.fails if index else self.fails_with_some_seed
+            # These are 1/4, 1/2 and 3/4 of the gap, rounded down to 10 ms.
             parts = (gap_ns * eighths // 8 // (10 * MS) * 10 * MS for eighths in (2, 4, 6))
             for shorter in (10 * MS, 100 * MS, 1000 * MS, *parts):
                 if 0 < shorter < gap_ns and fails(simpler.shorten_gap(self.best, index, shorter)):

@@ -1,4 +1,8 @@
-"""Pure functions that derive simpler plans; ``shrink`` tests whether those still fail."""
+"""Pure functions that derive simpler plans; ``shrink`` tests whether those still fail.
+
+These plans have a *script*: a fixed list of calls that replaces the workload.  Each call belongs to
+a *worker*, a client that keeps its number even when it continues as a new process.
+"""
 
 from __future__ import annotations
 
@@ -221,6 +225,8 @@ def rotate_nodes(plan: SimulatedPlan, offset: int) -> SimulatedPlan:
 
     def rotated(number: int) -> int:
         # This also suits a worker, which contacts the node of its number modulo ``node_count``.
+        # With 3 nodes and an offset of 1, the numbers 0, 1, 2 become 1, 2, 0, and 3, 4, 5 become
+        # 4, 5, 3.
         return number - number % node_count + (number + offset) % node_count
 
     calls = [dataclasses.replace(call, worker=rotated(call.worker)) for call in calls_of(plan)]

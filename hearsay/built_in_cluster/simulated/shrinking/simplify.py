@@ -47,7 +47,11 @@ MEASURING_SHARE: Final = 0.25
 def simplify_simulated(
     world: Simulator[SimulatedPlan], store: RunStore, run: RunDirectory, options: ShrinkOptions
 ) -> Shrunk:
-    """Do ``World.simplify``.  For a live run, first look for a simulated one that fails alike."""
+    """Shrink the failed ``run``, and store the smallest run in ``store``, with a regression test.
+
+    For a live run, first look for a simulated one that fails alike.  If there is none, or no
+    smaller run fails, the result has only a ``problem``.
+    """
     seconds = DEFAULT_BUDGET_S if options.seconds is None else options.seconds
     is_half_spent = cpu_deadline_after(seconds / 2)
     must_measure = cpu_deadline_after(seconds * (1 - MEASURING_SHARE))

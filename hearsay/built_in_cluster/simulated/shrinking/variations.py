@@ -68,7 +68,8 @@ def first_election(plan: SimulatedPlan) -> Election | None:
 def variations(plan: SimulatedPlan, election: Election | None) -> Iterator[SimulatedPlan]:
     """Yield ``plan``, which was made for ``election``, for its own seed and for all later ones.
 
-    The first is ``plan`` itself, unless the code has changed. Every other one has a new pace, too.
+    The first is ``plan`` itself, unless the code has changed.  In every second one after it, the
+    waits between the steps are stretched, too.
     """
     yield _fit(plan, election)
     for number in count(1):
