@@ -1,6 +1,6 @@
 """The decisions about clients' requests: admission, writes, transactions and reads.
 
-``Rules`` inherits these methods.
+``Rules`` inherits these methods.  "PROTOCOL rule 9" and "PROTOCOL D7" refer to docs/protocol.md.
 """
 
 from __future__ import annotations

@@ -46,6 +46,8 @@ class GossipRecord(Struct, frozen=True):
     4. ``unreachable`` lists the members that answered neither direct nor indirect probes.
     5. ``commit_delay`` is the time that a commit would take if the node led, or ``None`` while it
        cannot lead (PROTOCOL D14).
+    6. ``source`` is the node's *sync source*, from which it pulls entries. ``recovering`` is true
+       if it has lost its disk and has not yet caught up.
     """
 
     node: NodeId

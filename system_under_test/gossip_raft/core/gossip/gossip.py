@@ -39,6 +39,11 @@ class Gossip:
        numbers. We time that by our own clock; timestamps are never sent.
     3. A message carries our own record and those that its target may lack. Nodes tell each other
        which records they have by sending summaries (``Digest``).
+
+    The *version* of a record is (incarnation, counter): the first grows when its node restarts, the
+    second when its content changes. For example, the leader n0 is idle, and n2 cannot reach it.
+    The record of n0 stays at version (1, 7), so nobody sends it again. But the digests from n1 show
+    that the beat of n0 has grown from 40 to 41, so n2 knows that its leader is alive.
     """
 
     def __init__(self, state: NodeState) -> None:
@@ -57,6 +62,7 @@ class Gossip:
         self.update_count = 0
         """A change counter: it grows when a peer's record or round-trip time is updated."""
         self._counter = self._beat = 0
+        """The counter of our own record, and the number of batches of messages that we sent."""
         self._own_fields: tuple[object, ...] = ()
         """The content of our own gossip record; when it changes, the record gets a new version."""
         self._own_digest: tuple[Digest, ...] = ()
@@ -340,7 +346,10 @@ class Gossip:
 
     @property
     def not_answering(self) -> tuple[NodeId, ...]:
-        """Return the peers that we keep calling, but that have not answered recently."""
+        """Return the peers that we keep calling, but that have not answered recently.
+
+        The oldest unanswered heartbeat to such a peer is no longer recent, and the newest one is.
+        """
         since = self._recent_since()
         silent = []
         for peer in self._state.peers:

@@ -59,7 +59,7 @@ class PeerVersions:
 
         # The peer has the records of the request that it answers, and those that it sends itself.
         versions = self._versions.setdefault(peer, {})
-        sent = self._sent.get(peer)
+        sent = self._sent.get(peer)  # This is (request ID, records).
         if sent is not None and sent[0] == message.request and type(message.body) in PEER_REPLIES:
             del self._sent[peer]
             for record in sent[1]:

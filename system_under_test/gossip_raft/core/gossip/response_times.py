@@ -23,7 +23,7 @@ class ResponseTimes:
 
     def __init__(self) -> None:
         self._unanswered: dict[NodeId, deque[tuple[RequestId, Nanos]]] = {}
-        """The heartbeats since the last one that each peer answered, with their times."""
+        """The (request ID, time sent) of each heartbeat since the last that a peer answered."""
         self._samples: dict[NodeId, deque[int]] = {}
 
     def on_heartbeat_sent(self, peer: NodeId, request: RequestId, now: Nanos) -> None:

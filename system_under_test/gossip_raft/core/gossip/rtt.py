@@ -16,6 +16,7 @@ class RttEstimator:
 
     def __init__(self) -> None:
         self._estimates_ns: dict[NodeId, tuple[int, int]] = {}
+        """The (smoothed round-trip time, mean deviation) of each peer."""
 
     def add(self, peer: NodeId, rtt: Nanos) -> None:
         """Add a sample: ``peer`` took ``rtt`` nanoseconds to answer."""

@@ -17,6 +17,7 @@ class Quorum:
         self._gossip = gossip
         self._last_contact_at: dict[NodeId, Nanos] = {}
         self._leader_term = Term(0)
+        """The term for which ``_begin_term`` has last reset the contacts."""
         self._elected_at = state.now
         self.wake_at = state.now
         """The time at which to check the quorum, if we lead."""

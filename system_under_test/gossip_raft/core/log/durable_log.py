@@ -158,6 +158,7 @@ class _Replay:
         self.base = ORIGIN
         self.snapshot: SnapshotName | None = None
         self.is_sealed = True
+        """False only between ``Base`` and ``Sealed``, which only a rewritten log has."""
         self._record_count = 0
 
     def add(self, offset: int, record: Record) -> None:

@@ -30,6 +30,7 @@ class MembershipHistory:
     ) -> None:
         """Start with the membership ``initial`` at index ``base``, then replay ``entries``."""
         self._history = [(base, initial)]
+        """Pairs of (log index, the membership in force from there on), oldest first."""
         for entry in entries:
             self.append(entry)
 

@@ -122,6 +122,7 @@ class PullServer:
     def _answer(self, puller: NodeId, pull: PendingPull) -> None:
         state, answer = self._state, self._build_answer(pull)
         if type(answer) is PulledEntries and _is_large(answer):
+            # Do not repeat a large answer while the call that carries its first copy is open.
             # An entry of 4 MB takes 400 ms on its way, and the puller asks three more times
             # meanwhile. Four copies would block the link for long enough to cause an election.
             previous, open_until = self._large_answers.get(puller, (None, state.now))

@@ -33,6 +33,9 @@ class SnapshotRace:
     Suppose that a majority needs n3, which gets a large snapshot over a narrow link from the
     leader. n2 could send one much faster. But each node has its own snapshot, so the chunks of one
     source are of no use with another. Therefore we try each promising node, and then keep the best.
+
+    Time is counted in *intervals*, each of which the caller ends with ``end_interval``. If 1 MB
+    came in the last interval and 5 MB are missing, the source needs five more.
     """
 
     def __init__(self, rules: Rules, source: NodeId) -> None:
