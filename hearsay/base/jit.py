@@ -102,7 +102,10 @@ def _cached(function: Callable[..., Any]) -> Any:
 
 
 class _Guard(event.Listener):
-    """Surrounds the time in which numba loads, compiles or saves a function."""
+    """Protects the cache while numba loads, compiles or saves one of our functions.
+
+    For that time it locks and verifies the cache, and stops the clock of all time limits.
+    """
 
     def __init__(self) -> None:
         self._lock = RLock()

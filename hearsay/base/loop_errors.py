@@ -52,7 +52,7 @@ class LoopErrors:
         elif self._first_error is None:
             self._first_error = error
             if self._cancel_scope is not None:
-                self._cancel_scope.reschedule(0)
+                self._cancel_scope.reschedule(0)  # A deadline in the past cancels the body at once.
 
 
 def fatal_error_in(context: dict[str, Any]) -> BaseException | None:

@@ -26,7 +26,11 @@ class Mount(NamedTuple):
 
 @lru_cache(maxsize=4096)  # A node in an image waits for this at each of its trapped calls.
 def translate_path(name: str, theirs: bytes, ours: bytes) -> str:
-    """Return our name for another process's file, if we have one, given both ``mountinfo``."""
+    """Return our path for the file that another process calls ``name``; else ``name`` itself.
+
+    ``theirs`` and ``ours`` are the contents of the two ``/proc/PID/mountinfo``.  For example, a
+    container has our /runs/n0 mounted at /data.  Its "/data/wal" is then our "/runs/n0/wal".
+    """
     # First find where the file lies within its file system, and then where we have mounted that.
     path = Path(name)
     above = (mount for mount in reversed(parse_mounts(theirs)) if _is_below(path, mount.point))

@@ -38,6 +38,7 @@ def require_linux() -> None:
 def idle_seconds() -> float:
     """Return the time for which the cores of this process have been idle, summed.  Needs Linux."""
     cpus = {f"cpu{number}" for number in os.sched_getaffinity(0)}
+    # A row is "cpu0 USER NICE SYSTEM IDLE ...", in clock ticks.
     rows = (line.split() for line in Path("/proc/stat").read_text().splitlines())
     return sum(int(row[4]) for row in rows if row[0] in cpus) / os.sysconf("SC_CLK_TCK")
 
@@ -50,6 +51,7 @@ def throttled_seconds() -> float:
 def run_queue_seconds() -> float:
     """Return the time for which this thread has waited for a core; 0 if the kernel does not say."""
     try:
+        # The first two fields are the nanoseconds spent running, and waiting to run.
         return int(Path("/proc/thread-self/schedstat").read_text().split()[1]) / 1e9
     except OSError:
         return 0.0

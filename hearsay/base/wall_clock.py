@@ -33,7 +33,7 @@ def monotonic_ns() -> int:
 def clock_offset_ns(clock_id: int) -> int:
     """Return how far the kernel's clock ``clock_id`` is ahead of the monotonic one; 0 if none."""
     try:
-        # A delay between the two readings makes the difference smaller.
+        # A delay between the two readings makes the difference smaller, so the largest is the best.
         return max(time.clock_gettime_ns(clock_id) - time.monotonic_ns() for _ in range(5))
     except OSError:
         return 0
@@ -57,6 +57,7 @@ class _Stopwatch:
 
     suspended_ns = 0
     stopped_at_ns: int | None = None
+    """The reading at which it stands still; ``None`` while it runs."""
 
     def now_ns(self) -> int:
         return self.stopped_at_ns or time.monotonic_ns() - self.suspended_ns

@@ -52,7 +52,7 @@ def ineffective_options(given: Mapping[str, Any]) -> dict[str, str]:
     if given.get("machine") and not given.get("deterministic"):
         reasons["machine"] = "it only applies to deterministic runs; add --deterministic"
 
-    # Nobody knows beforehand which calls a user's workload makes.
+    # Only a user's workload has a ``workload_place``, and nobody knows which calls it will make.
     workload = None if given.get("workload_place") else given.get("workload")
     if needs_plain_reads(given) and workload not in (None, *PLAIN_READ_WORKLOADS):
         reasons["reads"] = (

@@ -381,7 +381,10 @@ class RunOptions(Struct, frozen=True, kw_only=True):
     Before the earliest of these times, the run is identical to one without branches.
     """
     faults_until_ns: int | None = None
-    """The time of the branch after which no fault begins, in a continuation of a bisection."""
+    """The time of the branch after which no new fault begins; ``None`` if there is no such branch.
+
+    ``hearsay bisect`` sets it in some of the variations that it makes of a failed run.
+    """
 
     def with_branch(self, at_ns: int, seed: int) -> RunOptions:
         """Return the options of a run that equals this one until ``at_ns``, and is reseeded."""

@@ -51,6 +51,8 @@ def parse_options(raw: Mapping[str, Any], objects: UserObjects = NO_OBJECTS) -> 
         if not (is_optional and value == "none"):  # TOML has no null, so "none" stands for it.
             given[option.field] = value
 
+    # The workload is a stock one, perhaps under an alias that implies ``preset`` options, or else
+    # the user's own.  Either way, ``given["workload"]`` ends up as its plain name.
     chosen: str | Workload | None = given.get("workload")
     preset: Mapping[str, Setting] = {}
     if isinstance(chosen, str) and not is_import_path(chosen):

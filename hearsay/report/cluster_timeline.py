@@ -60,7 +60,10 @@ def build_timeline(
     polls: Iterable[NodePoll],
     observations: Sequence[Observation],
 ) -> ClusterTimeline:
-    """Return ``traced`` with a row for each of ``nodes``, completed from the other records."""
+    """Return a timeline with a row for each of ``nodes``.
+
+    ``traced`` is the timeline that the traces alone give; the other records fill in its gaps.
+    """
     deaths = [event for event in events if isinstance(event, NodeDied)]
     statuses = [poll for poll in polls if isinstance(poll, StatusPoll)]
     leader_changes = [change for change in observations if isinstance(change, Leading)]

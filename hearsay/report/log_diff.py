@@ -86,7 +86,10 @@ def _cell(entry: ExcerptEntry | None, other: ExcerptEntry | None, *, is_marked: 
 
 
 def _cut(text: str, other: str, length: int) -> str:
-    """Return ``length`` characters of ``text``, chosen so that they differ from ``other``."""
+    """Return ``length`` characters of ``text``, chosen so that they differ from ``other``.
+
+    This is its beginning, unless both begin alike.  Then the first difference is in the middle.
+    """
     shared = len(commonprefix((text, other)))  # noqa: RUF071  These are no paths.
     start = shared - length // 2 if text != other and shared >= length else 0
     end = start + length

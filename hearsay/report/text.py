@@ -131,7 +131,9 @@ def failure_lines(
 def _proof_lines(anomaly: Anomaly, history: History, shown_max: int) -> Iterator[str]:
     if anomaly.why:
         yield f"  {printable(as_sentence(anomaly.why))}"
-    if anomaly.has_legend:  # A proof that lacks a step proves nothing.
+    if anomaly.has_legend:
+        # Its ``details`` are the steps of the proof, and replace the list of operations.  They get
+        # twice the room, because a proof that lacks a step proves nothing.
         yield f"  {caption_of(anomaly)}:"
         yield from map(_indented, _excerpt(anomaly.details, 2 * shown_max))
     elif anomaly.evidence:

@@ -27,7 +27,7 @@ def version_lines(options: RunOptions, events: Iterable[Event]) -> list[str]:
 
 def version_changes(options: RunOptions, events: Iterable[Event]) -> Iterator[tuple[str, int, str]]:
     """Yield (node, time in ns, new version) for each upgrade or downgrade."""
-    indexes = Counter[str]()
+    indexes = Counter[str]()  # The position of each node in ``options.versions``; all begin at 0.
     for event in events:
         if isinstance(event, FaultBegan) and event.kind in _DIRECTIONS:
             for node in event.nodes:

@@ -68,7 +68,11 @@ def describe_answer(
 
 
 def relevant_elements(anomaly: Anomaly, history: History) -> tuple[str, ...]:
-    """Return the printed elements that an anomaly is about; see ``Anomaly.elements``."""
+    """Return the elements of lists or sets that an anomaly is about, as they are printed.
+
+    A long answer is shown only around these.  If the anomaly names none, they are the elements that
+    its operations change, unless those are too many.
+    """
     ops = (history.op(index) for index in anomaly.evidence if index < len(history.ops))
     changed = dict.fromkeys(element for op in ops for element in changed_elements(op.call))
     return anomaly.elements or (tuple(changed) if len(changed) <= NAMED_MAX else ())

@@ -89,7 +89,11 @@ def render_run(run: RunDirectory, analysis: Analysis) -> str:
 
 
 def _inspect(run: RunDirectory, analysis: Analysis) -> tuple[Analysis, Messages, Mapping[int, str]]:
-    """Return the analysis with its diagnoses, and the messages and routes for the report."""
+    """Return the analysis with its diagnoses, and the messages and routes for the report.
+
+    They come from the *inspector*, the object with which a system explains its own runs.  A *route*
+    is a text that says which nodes an operation was sent to.
+    """
     try:
         messages = messages_of(analysis)
         routes = call_inspector(analysis.inspector.routes, returns=Mapping, value_type=str)
@@ -215,6 +219,10 @@ def _narrative(run: RunDirectory, analysis: Analysis, messages: Messages) -> Nar
 
 
 def _bisection(run: RunDirectory, analysis: Analysis) -> tuple[Bisection | None, Narrative | None]:
+    """Return the stored result of ``hearsay bisect``, and the log of the interval that it found.
+
+    Both are ``None`` if the run was not bisected; the log also if no interval was found.
+    """
     if not run.bisection.exists():
         return None, None
     try:

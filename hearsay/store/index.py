@@ -131,6 +131,8 @@ class _StoredResult(Struct, frozen=True):
 
 
 _COLUMNS: Final = tuple(RunSummary.__dataclass_fields__)
+# ``folder.changed`` is a folder's mtime at its last complete scan.  ``run.judged`` is the mtime of
+# the run's ``verdict.json`` when its row was made, or 0 if it had none.  Both are in nanoseconds.
 _SCHEMA: Final = f"""
 create table folder (name text primary key, changed integer not null);
 create table run ({", ".join(f"{name} not null" for name in _COLUMNS)},
@@ -268,6 +270,7 @@ class RunIndex:
         return self._upsert([name for name in names if _verdict_mtime_ns(f"{self._root}/{name}")])
 
     def _rows_of(self, folder: str) -> dict[str, int]:
+        """Map the name of each indexed run in ``folder`` to the indexed mtime of its verdict."""
         query = "select name, judged from run where name > ? and name < ?"
         # "0" follows "/" in ASCII, so this range is all names that begin with ``folder/``.
         return dict(self._database.execute(query, (f"{folder}/", f"{folder}0")))

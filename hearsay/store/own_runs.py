@@ -45,7 +45,10 @@ def is_own(file: Path, record: RunRecord) -> bool:
 
 
 def users_code(record: RunRecord) -> dict[str, str]:
-    """Return the options that name a user's code which looking at the run would load."""
+    """Return the options that name a user's code which looking at the run would load.
+
+    Each maps to an import path, such as "/home/me/db.py:Bank".
+    """
     code = {"workload_place": record.options.workload_place, "inspector": record.options.inspector}
     return {field: text for field, text in code.items() if text and not _IN_HEARSAY.fullmatch(text)}
 

@@ -67,6 +67,7 @@ def resolve_for_looking(
     overrides = overrides or {}
     for field, text in users_code(record).items():
         if field not in overrides and not is_own(run.record, record):
+            # A path that ends in ".workloads[NAME]" leads into a system's file.
             is_workload = field == "workload_place" and not text.endswith("]")
             option = "--workload FILE.py:NAME" if is_workload else "--system FILE.py"
             exists = files_of(text.rpartition(":")[0] or text)
@@ -100,6 +101,9 @@ def resolve_for_rerun(run: RunDirectory, overrides: Mapping[str, object]) -> Run
 
 def find_relocation(run: RunDirectory) -> Relocation:
     """Return where the checkout that made ``run`` is here: in the first folder with its files.
+
+    For example, CI made the run in /ci/app with the system /ci/app/db.py.  The user has downloaded
+    it, and works in /home/me/app, which has a db.py.  So /ci/app is /home/me/app here.
 
     Raises:
         BadInput: ``run.json`` is broken.

@@ -31,7 +31,8 @@ def write_trace_digests(run: RunDirectory) -> None:
 def modified_traces(run: RunDirectory, names: Collection[str]) -> Iterator[str]:
     """Yield those of ``names`` whose traces have changed since the run ended.
 
-    A complete trace goes by the name of its node, a partial one by that of its file.
+    The built-in cluster's complete traces go by the name of their node: "n0".  A partial trace,
+    which a user's system writes with only some kinds of events, goes by its file: "n0.jsonl".
 
     Compare the traces with the digests that were saved at its end.  Yield nothing if none were
     saved, because the run was killed.

@@ -1,4 +1,9 @@
-"""Find the steps of two transactions that a dependency leads from and to, and word them."""
+"""Find the steps of two transactions that a dependency leads from and to, and word them.
+
+A dependency is drawn as an arrow from the earlier transaction to the later one.  Its kind is "wr"
+if the later one read what the earlier one wrote, "ww" if it overwrote that, and "rw" if it
+overwrote what the earlier one read.  So a "wr" arrow leads from "append x 5" to "read x -> [5]".
+"""
 
 from __future__ import annotations
 

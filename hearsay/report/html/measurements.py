@@ -81,7 +81,7 @@ def bucket_width_ns(span_ns: int, op_count: int) -> int:
     The width is in nanoseconds, and is 1, 2 or 5 times a power of ten.
     """
     buckets = min(max(op_count // OPS_PER_BUCKET, BUCKETS_MIN), BUCKETS_MAX)
-    min_width_ns = max(1, -(-span_ns // buckets))
+    min_width_ns = max(1, -(-span_ns // buckets))  # The division rounds up.
     power = 1
     while power * 10 <= min_width_ns:
         power *= 10
@@ -126,7 +126,7 @@ def series_of(
     """
     span_ns = ended_ns - began_ns
     width_ns = width_ns or bucket_width_ns(span_ns, len(columns.index))
-    count = max(1, -(-span_ns // width_ns))
+    count = max(1, -(-span_ns // width_ns))  # The division rounds up.
     bucket = np.clip((_end_times_ns(columns) - began_ns) // width_ns, 0, count - 1)
 
     covered_ns = np.full(count, width_ns, dtype=np.int64)

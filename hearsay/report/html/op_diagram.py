@@ -42,7 +42,8 @@ WIDTH_MIN_PX: Final = 640.0
 class Bar:
     """The box that shows one operation in the drawing, with the texts in and under it.
 
-    ``call`` and ``answer`` may be shortened to fit; ``full`` has both at full length.
+    ``call`` and ``answer`` may be shortened to fit; ``full`` has both at full length.  ``is_open``
+    is true if the outcome is unknown; the bar then reaches the right edge.
     """
 
     x: float

@@ -190,7 +190,10 @@ def verdict_note(verdict: Verdict) -> str:
 
 
 def anomaly_views(report: ReportData) -> tuple[AnomalyView, ...]:
-    """Return the anomalies to show: those of the ``Failure`` in its order, and then the rest."""
+    """Return the anomalies to show: first those that the summary names, and then the rest.
+
+    The summary (``Failure``) leads with the main anomalies, and has one of each other kind.
+    """
     if not isinstance(report.verdict, Invalid):
         return ()
     failure = failure_of(report.verdict)

@@ -1,4 +1,8 @@
-"""Collect the data that the HTML report's scripts draw, as one JSON value of bounded size."""
+"""Collect the data that the HTML report's scripts draw, as one JSON value of bounded size.
+
+Long tables are stored by columns.  A *packed* column is a list of integers that ``varint.pack`` has
+encoded as one short string.  A text in such a column is an index into a ``StringTable``.
+"""
 
 from __future__ import annotations
 
@@ -161,6 +165,7 @@ def sample_of(history: History, columns: Columns, evidence: frozenset[int]) -> S
     if keeps_not_ok:
         chosen |= not_ok
     rest = np.flatnonzero(~chosen)
+    # Divide the rest by the room that is left, and round up.
     stride = -(-len(rest) // max(1, TIMELINE_OPS_MAX - int(chosen.sum())))
     chosen[rest[::stride]] = True
     kept = np.flatnonzero(chosen).tolist()
@@ -551,6 +556,10 @@ def payload_of(
 
 
 def _continuations(bisection: Bisection) -> Json:
+    """Return the result of ``hearsay bisect``, which reruns a failed run with new seeds.
+
+    Each point is a time from which the reruns differ, with how many of them failed.
+    """
     return {
         "points": [
             {"at": point.at_ns, "failed": point.failed, "decided": point.decided}

@@ -1,4 +1,9 @@
-"""Pick from a run's log what leads up to a violation, for ``hearsay log`` and for the report."""
+"""Pick from a run's log what leads up to a violation, for ``hearsay log`` and for the report.
+
+The *proof* of a violation is the operations and events that its anomaly cites.  A ``Failure`` has a
+*headline*, its most important anomaly.  Its ``leading`` anomalies are the headline and those that
+explain it, such as a broken invariant.  An ``Arrow`` is one message of the report's diagram.
+"""
 
 from __future__ import annotations
 

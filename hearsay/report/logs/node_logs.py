@@ -1,4 +1,9 @@
-"""Read the lines of the nodes' ``server.log``, each with the time at which it began to arrive."""
+"""Read the lines of the nodes' ``server.log``, each with the time at which it began to arrive.
+
+Logs have any format, so their own timestamps are of little use.  Instead, the harness notes the
+size of each log during the run.  If a log had 300 bytes at 1.0 s and 420 bytes at 1.1 s, then the
+lines that begin in between are dated 1.1 s.
+"""
 
 from __future__ import annotations
 
