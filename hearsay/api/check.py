@@ -1,4 +1,9 @@
-"""``hearsay.check``: check a history file, a stored run, or operations in memory."""
+"""``hearsay.check``: check a history file, a stored run, or operations in memory.
+
+``requested`` always holds the caller's options.  A ``CheckSpec`` is what they come to for one
+history: the checkers to run, and the codec that reads its calls.  A ``Result`` is true only if it
+is valid, so ``if not result`` means "invalid or inconclusive".
+"""
 
 from __future__ import annotations
 
@@ -496,6 +501,8 @@ def _reject_wrapped_values(history: History, spec: CheckSpec) -> None:
     has_lists = spec.user_model or any(isinstance(value, tuple) for value in initial_values)
     is_text = any(isinstance(getattr(checker, "model", None), Text) for checker in spec.checkers)
 
+    # ``Ok((5,))`` is right if the call returns a list with one element.  So it counts as a mistake
+    # only if no such list can exist, to judge by the values that were sent.
     def first_wrapped(evidence: Iterable[Op]) -> tuple[Op, Ok] | None:
         """Return the first wrapped answer, given the kinds of values that ``evidence`` sends."""
         if is_text:
@@ -522,7 +529,12 @@ def _reject_wrapped_values(history: History, spec: CheckSpec) -> None:
 def _check_nil_readings(
     path: str, parsed: ParsedHistory, requested: CheckOptions, spec: CheckSpec, budget: Budget
 ) -> Result:
-    """Check a file; it is not valid if it is so only because its reads of nil were left out."""
+    """Check a file both with and without its reads of nil, which are ambiguous in Jepsen's files.
+
+    Suppose that a read returns nil after a write of 1.  Either the key has vanished, or the test
+    records nil for a read that says nothing.  ``parsed.history`` leaves such reads out, and
+    ``parsed.with_nil_reads`` counts them.  If only the former is valid, the result is inconclusive.
+    """
     if not parsed.with_nil_reads or requested.nil_reads == IGNORED:
         return _check_alternatives(path, parsed, requested, spec, budget)
 

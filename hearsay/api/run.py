@@ -183,7 +183,10 @@ def _with_names(system: object, raw_options: Mapping[str, Any]) -> dict[str, Any
 
 
 def _require_importable(given: object, base: type, import_path: str | None) -> None:
-    """Raise ``BadInput`` if a machine, which gets only names, would not find an object."""
+    """Raise ``BadInput`` if a deterministic run would not find an object by its ``import_path``.
+
+    Such a run takes place in a virtual machine, which gets only names, and imports them itself.
+    """
     if import_path is None or not isinstance(given, base | type):
         return
     imported: object = None
@@ -198,7 +201,7 @@ def _require_importable(given: object, base: type, import_path: str | None) -> N
 
 
 def _instance_options(owner: object, base: type) -> Iterator[tuple[str, Setting]]:
-    """Yield the options that are set on an instance, if they can be typed."""
+    """Yield the options that are set on an instance, if ``NAME=VALUE`` gives the same value."""
     values = getattr(owner, "__dict__", {})
     for option in options_of(owner, base):
         with suppress(BadSetting, KeyError):

@@ -56,7 +56,8 @@ def check_target(
 ) -> ExitCode:
     """Check one file or run, and print the result.
 
-    ``options`` are arguments of ``hearsay.check``; ``label`` tells this target from others.
+    ``options`` are arguments of ``hearsay.check``.  ``label`` goes before the verdict, as in
+    "a.edn: "; it is "" if there is only one target.
     """
     flags = typed_options(context)
     file = history_file(target, store)

@@ -93,11 +93,12 @@ def _text_exporter(make: Callable[[LoadedHistory], Iterable[str]], end: str = "\
 
 def _edn(source: LoadedHistory) -> Iterable[str]:
     """Return the lines for Jepsen's tools, and say what the format cannot carry."""
-    opened = next((event for event in source.events[:1] if isinstance(event, JournalHeader)), None)
-    lines, inexact = export(source.history, codec_of(opened), source.events if opened else ())
+    # Only Hearsay's own journals have a header.
+    header = next((event for event in source.events[:1] if isinstance(event, JournalHeader)), None)
+    lines, inexact = export(source.history, codec_of(header), source.events if header else ())
 
-    outcome = "is in the field :hearsay" if opened else "is lost"
-    if opened:
+    outcome = "is in the field :hearsay" if header else "is lost"
+    if header:
         print_error(
             "note: the run's options, and what happened to its nodes, are in entries with :f"
             " :hearsay, which only Hearsay reads"

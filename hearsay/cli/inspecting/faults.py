@@ -40,6 +40,8 @@ class _FaultInfo:
     """What a kind or variant does to one system on this machine; ``--json`` prints these fields.
 
     Attributes:
+        in_all: True if ``--faults all`` includes it.
+        means: The mechanisms by which it is injected.
         faults: The faults from which a run picks.
         why_not: Why it does not work, or which of its faults are missing and why; else "".
     """
@@ -62,6 +64,7 @@ def show_faults(name: str | None, raw_options: Mapping[str, Any], *, as_json: bo
     """
     options = RunOptions(seed=0, **parse_options(with_defaults(raw_options)))
     spec = resolve(options, Schedule(steps=(heal_at(Nanos(0)),)))
+    # Without any option, the user asks about the faults in general, and not about one system.
     is_for_a_run = any(value is not None for value in raw_options.values())
     nodes = node_names(options) if is_for_a_run else SAMPLE_NODES
     if is_for_a_run:  # No fault works where no run does.

@@ -109,7 +109,7 @@ def parse_time_bound(option: str, text: str) -> str:
 
 
 def _is_timestamp_prefix(text: str) -> bool:
-    padded = text + "0000-01-01T00:00:00Z"[len(text) :]
+    padded = text + "0000-01-01T00:00:00Z"[len(text) :]  # "2026-11" becomes "2026-11-01T00:00:00Z".
     try:
         datetime.strptime(padded, _ISO)  # noqa: DTZ007  Only to see if it parses.
     except ValueError:

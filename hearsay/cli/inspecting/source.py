@@ -38,7 +38,10 @@ class LoadedHistory:
 
 
 def codec_of(opened: JournalHeader | None) -> Codec:
-    """Return the codec of a run's workload; if that is unknown, a generic one for display."""
+    """Return the codec that translates the calls of the workload which a journal's header names.
+
+    ``opened`` is that header, if any.  If the workload is unknown, return a codec for display only.
+    """
     if opened is None or not opened.workload:
         return UserCallCodec(is_for_display=True)
     try:

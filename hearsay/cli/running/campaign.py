@@ -253,7 +253,8 @@ def _make_workers(
             return LocalWorkers(settings, jobs, on_tick)
         if any(choices.shares_nodes for choices in record.choices):
             return LocalWorkers(settings, 1, on_tick)
-        # Live runs mostly wait, but a heavy database must not starve.
+        # Live runs mostly wait, so up to four share a core.  But a heavy database must not starve,
+        # so three of the four get work only while cores are idle.
         return LocalWorkers(settings, 4 * jobs, on_tick, extra=3 * jobs)
 
     try:

@@ -159,7 +159,11 @@ def _print_groups(
 def _group_lines(
     group: FailureGroup, store: Path, *, with_proof: bool, verbose: bool
 ) -> Iterator[str]:
-    """Yield the lines below a failure's headline: its proof, its files and its command."""
+    """Yield the lines below a failure's headline: its proof, its files and its command.
+
+    A group holds the failures that have the same signature.  Its *near misses* say why they do not
+    count as one of the user's known failures.
+    """
     first = group.members[0]
     run = RunDirectory(store / first.run)
     if group.verdict == "environment":  # It has no report, and perhaps too little for a replay.

@@ -1,4 +1,8 @@
-"""``hearsay replay --then`` and ``hearsay bisect``, which try other continuations of a run."""
+"""``hearsay replay --then`` and ``hearsay bisect``, which try other continuations of a run.
+
+A *continuation* is identical to a deterministic or simulated run up to some moment, and then goes
+on with another seed.
+"""
 
 from __future__ import annotations
 

@@ -185,7 +185,8 @@ def _compare_runs(
 ) -> bool:
     """Return whether two runs agree; if they do not, say where and why.
 
-    ``files_read`` has the digests of what the machine of a deterministic replay has read.
+    ``files_read`` has the digests of the files that a deterministic replay has read.  It is
+    ``None`` for a simulated replay, in which only a change of the code can make a difference.
     """
     if (difference := first_difference(original, replay, until_ns)) is None:
         return True

@@ -68,7 +68,7 @@ def make_runs(
             watcher=watcher,
         )
     finally:
-        # The user's clients may have started processes.
+        # The user's clients may have started processes.  The first of the tree is this process.
         tree.kill_all(tree.list_tree(os.getpid())[1:])
 
     if open_report and watcher.report is not None:

@@ -47,7 +47,7 @@ def run_seeds(
         budget=CampaignBudget(
             task_seconds=LIMITS["time"].maximum,  # A run with a long --time is not stuck.
             check_seconds=CHECK_SECONDS,
-            groups=0,
+            groups=0,  # No failure is shrunk.
             failures=failures,
         ),
     )
