@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterator
-from typing import Literal, TypeAlias
+from typing import Final, Literal, TypeAlias
 
 from hearsay.histories.calls.call import (
     Acquire,
@@ -31,6 +31,9 @@ from hearsay.histories.history import History
 from hearsay.histories.op import Op
 
 OpClass: TypeAlias = Literal["reads", "writes"]
+
+EMPTY_QUEUE_ANSWERS: Final = (Ok(), Ok(None))
+"""The two ways in which a client may say that a dequeue found nothing."""
 
 
 def class_of(call: Call, outcome: Outcome) -> OpClass | None:
@@ -85,11 +88,12 @@ def did_not_swap(op: Op) -> bool:
 
 def _changed_nothing(call: Call, outcome: Ok) -> bool:
     if type(call) is CompareAndSet:
-        return outcome.values != (call.expected,)
+        found = outcome.values
+        return len(found) != 1 or not strict_equal(found[0], call.expected)
     if type(call) is Transfer:
         return not call.amount
     if type(call) is Increment:
         return not call.by
     if type(call) is Dequeue:
-        return not outcome.values
+        return outcome in EMPTY_QUEUE_ANSWERS
     return type(call) in (Put, Remove) and outcome.values == (False,)
