@@ -44,7 +44,7 @@ def execute(values: MutableMapping[str, Any], body: Body) -> dict[str, Any]:
             values[key] = body["value"]
         case "cas" if is_new and body.get("create_if_not_exists"):
             values[key] = body["to"]
-        case "cas" if not is_new and values[key] != body["from"]:
+        case "cas" if not is_new and _differ(values[key], body["from"]):
             return error_body(
                 PRECONDITION_FAILED, f"expected {body['from']!r}, found {values[key]!r}"
             )
@@ -60,6 +60,11 @@ def execute(values: MutableMapping[str, Any], body: Body) -> dict[str, Any]:
 def key_of(body: Body) -> str:
     """Return the request's key as canonical JSON text, since a key may be any JSON value."""
     return json.dumps(body.get("key"), sort_keys=True)
+
+
+def _differ(left: object, right: object) -> bool:
+    """Compare two JSON values as text, because to Python ``true`` equals 1."""
+    return json.dumps(left, sort_keys=True) != json.dumps(right, sort_keys=True)
 
 
 def error_body(code: int, text: str) -> dict[str, Any]:
@@ -113,14 +118,15 @@ class SequentialStore:
         answer = execute(values, body)
 
         latest_at, latest = versions[-1]
-        if values != past:  # It is a write, so it must be done again on the latest state.
+        if _differ(values, past):  # It is a write, so it must be done again on the latest state.
             values = dict(latest)
             answer = execute(values, body)
             seen = self._now = self._now + 1
-            if values != latest:
+            if _differ(values, latest):
                 versions.append((seen, values))
         elif seen < latest_at:  # The answer is stale.
-            if seen < stale_since:
+            # The entry was popped above, so any other answer ends a streak of stale ones.
+            if seen < stale_since:  # The client has not caught up since the streak began.
                 self._stale_reads[client, key] = (stale_since, stale_count + 1)
             else:
                 self._stale_reads[client, key] = (self._now, 1)

@@ -121,3 +121,12 @@ def test_lin_tso_never_repeats_a_number() -> None:
     request = service("lin-tso")
     timestamps = [request(f"n{turn % 3}", "ts")["ts"] for turn in range(10)]
     assert timestamps == sorted(set(timestamps))
+
+
+@pytest.mark.parametrize("name", ["lin-kv", "seq-kv"])
+def test_a_store_tells_true_from_1(name: str) -> None:
+    request = service(name)
+    request("n0", "write", value=1)
+    assert request("n0", "cas", **{"from": True, "to": 2})["code"] == 22
+    request("n0", "write", value=True)
+    assert request("n0", "read")["value"] is True
