@@ -114,7 +114,7 @@ class RunOption:
             case tuple():
                 return ",".join(value) or "none"
             case float():
-                return f"{value:g}"
+                return f"{value:.15g}"  # A command that repeats a run must not round its options.
             case _:
                 return str(value)
 
@@ -470,5 +470,5 @@ def format_options(options: RunOptions) -> dict[str, str]:
     return {
         option.name: option.format_value(value) + option.unit
         for option, value in values
-        if value not in (None, False, {})
+        if value is not None and value is not False and value != {}  # 0 is shown, as for a seed.
     }

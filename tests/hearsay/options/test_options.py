@@ -15,7 +15,7 @@ from hearsay.built_in_cluster.system import GossipRaft
 from hearsay.campaign.spec import Matrix, combinations
 from hearsay.cli.main import create_app
 from hearsay.options.option_types import SECONDS
-from hearsay.options.options import OPTIONS, RunOption, RunOptions
+from hearsay.options.options import OPTIONS, RunOption, RunOptions, as_arguments, format_options
 from hearsay.options.parsing import parse_options
 from hearsay.options.workload_file import client_options_of, workload_of
 from hearsay.workloads.aliases import WORKLOAD_ALIASES
@@ -182,3 +182,11 @@ def test_a_single_node_has_no_links_to_cut_unless_somebody_asks() -> None:
     assert live_options(1, {"nodes": 3}).faults == RunOptions(seed=1).faults
     with pytest.raises(BadInput, match="--faults: partition: needs at least 2 nodes"):
         resolve(live_options(1, {"nodes": 1, "faults": ("partition",)}))
+
+
+def test_a_command_keeps_all_digits_of_a_number() -> None:
+    assert list(as_arguments({"rate_hz": 1234.567})) == ["--rate", "1234.567"]
+
+
+def test_a_report_shows_the_seed_0() -> None:
+    assert format_options(structs.replace(EVERY, seed=0))["seed"] == "0"
