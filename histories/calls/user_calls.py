@@ -41,6 +41,7 @@ def restore_calls(history: History, *sources: object) -> History:
     if not any(type(op.call) is StoredCall for op in history.ops):
         return history
 
+    # Only the stock calls are structs. The users' classes that ``sources`` can see come first.
     known = [kind for kind in call_classes_visible_to(sources) if not issubclass(kind, Struct)]
     known += user_call_classes()
     classes: dict[tuple[str, ...], type[Call] | None] = {}
@@ -76,11 +77,13 @@ def call_classes_visible_to(sources: Iterable[object]) -> tuple[type[Call], ...]
             base for base in type(source).__mro__ if not base.__module__.startswith("hearsay.")
         )
         members = [source, *(member for base in bases for member in vars(base).values())]
+        seen += members
+
         functions = [member for member in members if isinstance(member, FunctionType)]
         for function in functions:
             with suppress(ValueError):  # A variable of the closure has no value yet.
                 seen += (cell.cell_contents for cell in function.__closure__ or ())
-            seen += (*members, *function.__globals__.values())
+            seen += function.__globals__.values()
 
     usable = {*user_call_classes(), *get_args(StockCall)}
     return tuple(dict.fromkeys(kind for kind in seen if isinstance(kind, type) and kind in usable))

@@ -34,7 +34,7 @@ from hearsay.histories.calls.call import (
     observes,
 )
 from hearsay.histories.calls.keys import with_prefix
-from hearsay.histories.calls.user_calls import restore_calls
+from hearsay.histories.calls.user_calls import call_classes_visible_to, restore_calls
 from hearsay.histories.calls.values import (
     freeze,
     freeze_call,
@@ -378,3 +378,10 @@ def test_csv_and_parquet_have_the_columns_of_the_frame(tmp_path: Path) -> None:
     ):
         assert list(rows[0]) == [*MIXED.to_frame(), "call", "answer"]
         assert (rows[0]["old"], rows[0]["call"], rows[1]["result"]) == ("a", "rename a b", '["b"]')
+
+
+def test_a_class_without_methods_sees_the_calls_that_it_names() -> None:
+    class Named:
+        call = Write
+
+    assert call_classes_visible_to([Named()]) == (Write,)
