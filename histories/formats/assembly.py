@@ -118,7 +118,7 @@ def assemble(
 
     def reading(calls: Iterable[Sequence[Decoded]]) -> Alternative:
         unused = left_out.copy()
-        setup: list[Txn] = []
+        setup: list[Txn] = []  # ``_operations`` fills this, and adds to ``unused``.
         ops = tuple(
             _operations(spans, calls, next_process, unused, setup, known_fields=known_fields)
         )
@@ -132,7 +132,8 @@ def assemble(
     for variant in (adapted, *alternatives):
         calls = [tuple(variant.read(invocation, end)) for _, _, _, invocation, end in spans]
         readings.append(reading(calls))
-        if any(LeftOut(reason) in _NIL_READS for reason, _ in readings[0].left_out):
+        likeliest = readings[0]
+        if any(LeftOut(reason) in _NIL_READS for reason, _ in likeliest.left_out):
             nil_readings.append(reading(_reread_nil_reads(spans, calls, with_nil_reads(variant))))
 
     best, *others = readings

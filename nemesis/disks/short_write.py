@@ -33,9 +33,10 @@ def write_half(call: SystemCall, *, may_lose_power: bool) -> int:
         if (status := call.fstat()) is None:
             return 0
         span = call.write_span(status.st_size)
-        # A power loss would drop our part, although the caller was told that it is durable.
-        if span.whence == "unknown" or (span.is_durable and may_lose_power):
-            return 0
+        if span.whence == "unknown":
+            return 0  # The data come from another file, so we cannot write them ourselves.
+        if span.is_durable and may_lose_power:
+            return 0  # A power loss would drop our part, though the caller takes it for durable.
 
         end = span.start + span.length // 2
         is_preallocated = span.start + span.length <= status.st_size
@@ -64,7 +65,8 @@ def _write(call: SystemCall, span: WriteSpan, part: bytes) -> int:
 def _reopen(call: SystemCall, span: WriteSpan, stack: ExitStack) -> int:
     """Open the caller's file as it did, and give it our descriptor in place of its own.
 
-    A container lets us give a descriptor, although it does not let us take one.
+    Containers forbid ``pidfd_getfd``, by which we would share the caller's descriptor and so move
+    its position. But seccomp still lets us put one of our descriptors into the caller.
     """
     assert call.descriptor is not None
     assert call.dup2 is not None

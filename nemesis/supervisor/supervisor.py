@@ -154,6 +154,8 @@ class Supervisor:
                 named = [trap for trap in handler_traps if trap.name == name]
                 self._chains.setdefault(name, []).append((handler, named))
         wanted = (trap for _, handler_traps in traps for trap in handler_traps)
+        # A call that was missed (see ``_drain``) shows only when another one follows it. So
+        # ``FINAL_CALL``, a call that does nothing, is trapped as well, to be made last.
         self.filter: Final = compile_filter(
             (*wanted, Trap("seccomp").if_argument_has(0, FINAL_CALL)), native_architecture()
         )
@@ -243,6 +245,8 @@ class Supervisor:
             if (received := listener.receive()) is None:
                 return
             self._last_call_ns = self._clock.now()
+            # A gap in the kernel's numbering shows that a signal has interrupted a queued call.
+            # Without us that call would not have failed, so this is our side effect.
             if listener.has_missed:
                 self._record_side_effect(self._signals.side_effect())
             self._decide(listener, *received)

@@ -37,8 +37,8 @@ def next_random(rng_state: RngState) -> tuple[int, RngState]:
 def reseed(generator: Any, rng: random.Random) -> Any:
     """Return a copy of ``generator`` whose random streams are reseeded from ``rng``.
 
-    Generators are dataclasses or structs; their streams are fields named ``rng_state``, at any
-    depth.
+    Generators are dataclasses or structs; their streams are fields named ``rng_state``. These are
+    also found in the generators that a field holds, directly or in a plain tuple.
     """
     if isinstance(generator, tuple):
         return tuple(reseed(part, rng) for part in generator)

@@ -4,6 +4,9 @@ The model names what a call does to an element by a *token*. A call *offers* a t
 that about, and *relies on* one if its answer needs it. For example, an enqueue of 3 offers ``("in",
 (int, 3))``, and a dequeue that returns 3 relies on that token and offers ``("out", (int, 3))``.
 Here ``(int, 3)`` is the element's ``value_key``.
+
+A set has the labels "added" and "removed" in place of "in" and "out". A token may also be a bare
+``value_key``, or a string such as "any", which names no element.
 """
 
 from __future__ import annotations

@@ -93,10 +93,12 @@ def _parser() -> argparse.ArgumentParser:
     parser.add_argument("--data", type=Path, required=True, metavar="DIR")
     parser.add_argument("--bug", choices=BUGS, help="run a node with this planted bug")
     parser.add_argument("--seed", type=int, help="seed of the election timeouts; default: random")
+    # A node without its disk has forgotten its incarnation, but needs a higher one than before. The
+    # time serves as that. It is the caller's, because the node's own clock may have been set back.
     parser.add_argument(
         "--rebuild",
         type=int,
-        metavar="UNIX_TIME",  # The node's own wall clock may have been set back.
+        metavar="UNIX_TIME",
         help="restore this node's lost or damaged data from the other nodes",
     )
     parser.add_argument(

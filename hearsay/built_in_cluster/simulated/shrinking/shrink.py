@@ -112,7 +112,7 @@ def _outline(verdicts: Mapping[str, Verdict], ignored: Collection[Signature]) ->
     if not found:
         return None
     failure = failure_of(Invalid(tuple(sorted(chain(*found.values()), key=by_importance))))
-    broken = failure.broken
+    broken = failure.broken  # The broken invariant, or else the headline.
     rule = broken.kind if broken.logs or broken.severity is Severity.RAFT_PROPERTY else ""
     return _Outline(next(iter(found)), failure.headline.severity, rule, failure.step is not None)
 
@@ -281,8 +281,11 @@ class Shrinker:
     def _record_final_reads(self) -> bool:
         """Make the final reads steps that can be dropped; return whether ``best`` changed."""
         self.phase = "recording the final reads"
+        # A script's ``final_reads`` is true while they are still generated, and not in its list.
+        if not simpler.script_of(self.best).final_reads:
+            return False
         listed = (plan for plan in self._scripts() if not simpler.script_of(plan).final_reads)
-        return simpler.script_of(self.best).final_reads and any(map(self.fails, listed))
+        return any(map(self.fails, listed))
 
     def _scripts(self) -> Iterator[SimulatedPlan]:
         """Yield the variants of ``best`` that list the calls which its clients made."""
