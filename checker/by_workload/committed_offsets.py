@@ -176,6 +176,8 @@ def _check_regression(
 
     for earlier, is_commit in ((acknowledged, True), (listed, False)):
         for higher in reversed(earlier):
+            # An answer of nil is stored as -1. It does not go back from 0, which may also mean
+            # "none yet".
             if higher.offset <= max(answer.offset, 0) or not precedes(higher.op, answer.op):
                 continue
             higher_commits = [higher.op] if is_commit else log.origins(higher)
