@@ -75,6 +75,7 @@ class LinearizabilityMonitor(Generic[State]):
         Raises:
             UnknownCall: The model does not know the call.
         """
+        # The result does not matter: the model raises if it does not know the call.
         self.model.observes_only(call, None)
         self._in_flight[process] = self._count, call, at
         self._count += 1
@@ -128,6 +129,7 @@ class LinearizabilityMonitor(Generic[State]):
                 if isinstance(found, SearchCounterexample):
                     self._anomaly = _anomaly(name, found)
                     return self._anomaly
+                # The search has run out of budget, so this key is not checked any further.
                 if found is not None:
                     self._given_up.add(name)
                     break

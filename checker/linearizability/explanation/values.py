@@ -305,6 +305,7 @@ class _ValueIndex:
             if installed is not None:
                 table = self._failed if isinstance(op.outcome, Failed) else self._writers
                 table.setdefault(installed, []).append(op)
+            # A compare-and-set that did not swap counts as a failed write of its replacement.
             elif (refused := model.installs(op.call, None)) is not None:
                 self._failed.setdefault(refused, []).append(op)
             seen = self.value_seen(op)

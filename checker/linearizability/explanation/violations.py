@@ -123,10 +123,12 @@ def _explain(
         return explain_by_states(key, part, proof, model, budget)
     else:
         found = explain(key, part, proof, model, budget)
+    # ``order`` is empty if no valid order of the earlier operations is known.
     if len(found.evidence) <= READABLE_OPS_MAX or not found.order:
         return found
 
     # The proof is too long to read, so show only the ops around the impossible answer.
+    # ``explain_by_states`` searches again, and uses only the op of this counterexample.
     culprit = SearchCounterexample(op=part.op(found.culprit or 0), explained=0, dead_ends=())
     short = explain_by_states(key, part, culprit, model, budget)
     if not short.order or short.culprit != found.culprit:

@@ -262,6 +262,7 @@ class _Search(Generic[State]):
 
     def _invoke_indeterminate(self, op: Op, predecessor: int | None) -> None:
         after = 0 if predecessor is None else self._bits[predecessor]
+        # An op that must wait for the previous op of its process gets a group of its own.
         signature = op.index if after else kind_of(op, self._model)
         group = self._groups.get(signature)
         if group is None:

@@ -72,6 +72,7 @@ def check_sequential(history: History, model: Model[State], budget: Budget) -> V
                 (), count_observations(history), f"{summary}, which are linearizable as well"
             )
 
+        # The checker of transactions gets the whole budget, so it runs in the first round only.
         if states_max <= _FIRST_ROUND_STATES_MAX:
             verdict = check_as_transactions(history, model, budget)
             if isinstance(verdict, Valid):
@@ -82,6 +83,7 @@ def check_sequential(history: History, model: Model[State], budget: Budget) -> V
 
         search = _Search(history.ops, model, initial, limited)
         answer = search.run()
+        # True is an order, False a proof that there is none, and None means that it gave up.
         if answer:
             return conclude((), count_observations(history), summary)
         if answer is not None:
@@ -324,6 +326,7 @@ def _sources(ops: Sequence[Op], model: Model[State]) -> list[list[int]]:
         if is_value_model(model):
             written = model.installs(op.call, answer_of(op))
         else:
+            # ``True`` stands in for a value: every mutator writes it, and every op needs it.
             written = None if model.observes_only(op.call, answer_of(op)) else True
         if written is not None:
             writers.setdefault((object_key(op.call, model), written), []).append(position)

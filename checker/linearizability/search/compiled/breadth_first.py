@@ -376,6 +376,7 @@ def advance(
         if problem.event_type[scalars[EVENT]] == INVOKE:
             status = _invoke(mode, problem, window, memory, op)
         elif problem.event_type[scalars[EVENT]] == EXPIRE:
+            # For this type of event, ``op`` is the number of a lane.
             _expire_lane(window, memory, op)
         else:
             # Usually all rows have linearized the op already, and no new row is needed.
@@ -400,6 +401,7 @@ def rebuild_window(mode: int, problem: Problem, window: Window, event: int) -> N
         if problem.event_type[i] == INVOKE:
             _add_in_flight(mode, problem, window, op)
         elif problem.event_type[i] == EXPIRE:
+            # For this type of event, ``op`` is the number of a lane.
             _free_lane(window, op)
         else:
             _remove_in_flight(problem, window, op)

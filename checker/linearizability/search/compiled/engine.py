@@ -276,6 +276,7 @@ class _BeamSearch:
                 interval = (
                     min(2 * interval, _CHECKPOINT_EVENTS_MAX) if is_easy else _CHECKPOINT_EVENTS
                 )
+                # The search has got past the place where it was stuck, so a narrow beam will do.
                 if event > farthest:
                     width, attempts = _INITIAL_WIDTH, 0
                 continue
@@ -360,6 +361,7 @@ class _BeamSearch:
                 work = MODEL_STEP_COST * int(scalars[MISSES])
                 self._fill_missing_steps()
             elif status == TRUNCATING:
+                # This is the last point with all configurations, so save it before any is dropped.
                 self._exact_snapshot = self._snapshot()
                 self._snapshots = [self._exact_snapshot]
                 scalars[TRUNCATED] = 1

@@ -252,6 +252,7 @@ def _assemble(
     if part.mode == REGISTER:
         prior_writes, reader_offset, min_prior_writes = _look_ahead(part, invoked_at, returned_at)
         is_unread = _unread_writes(part, invoked_at, returned_at)
+    # With endless writes still to come, no value is ever gone for good, so rule 7 never applies.
     if not look_ahead:
         prior_writes[:] = _NEVER
         min_prior_writes[:] = _NEVER

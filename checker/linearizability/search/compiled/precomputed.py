@@ -59,6 +59,7 @@ def precompute(examples: Sequence[Op], model: Text) -> Precomputed:
                     before = numbers.setdefault(text[:-size], len(texts))
                     if before == len(texts):
                         texts.append(text[:-size])
+                    # The first number is the key of (state, kind), as ``KnownSteps`` defines it.
                     steps.append((before * len(examples) + kind, after))
 
     sink = len(texts)
