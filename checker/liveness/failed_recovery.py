@@ -61,6 +61,7 @@ def _explain(failure: NotRecovered, calls: Sequence[Completed]) -> str:
     who = join_names(nodes) if nodes else "the system"
     reason = next((reason.text for reason in _reasons(calls)), "")
 
+    # ``out_of`` is set if some calls succeeded, but a larger share failed than before the faults.
     if failure.out_of:
         return (
             f"{failure.calls} at {who} still failed when the time for recovery was up:"
@@ -69,6 +70,7 @@ def _explain(failure: NotRecovered, calls: Sequence[Completed]) -> str:
         )
     if not failure.had_served:
         return f"{who} served no {failure.calls} in the whole run: {reason}"
+    # ``timeout_ns`` is 0 unless the calls were tried until the time for recovery was up.
     if failure.timeout_ns:
         return f"{who} served no {failure.calls} {describe_recovery_timeout(failure.timeout_ns)}"
     return (

@@ -224,6 +224,7 @@ class StallChecker:
         before, after = self._periods[index - 1].state, self._periods[index].state
         if len(after.faults) > len(before.faults):
             return True
+        # These are sets: some node that could serve before no longer can.
         return not self._could_serve[index - 1] <= self._could_serve[index]
 
     def _gaps(
@@ -359,6 +360,7 @@ class StallChecker:
 
     def _check_ambiguous_failures(self, stalls: Iterable[Stall]) -> Inconclusive | None:
         """Return ``Inconclusive`` if only failures that may be proper answers show a violation."""
+        # Unlike in ``check``, the failures that may be proper answers count here.
         stall = next(filter(self._is_proven, stalls), None)
         if stall is None:
             return None
@@ -407,6 +409,7 @@ class StallChecker:
 
     def _stalls_until_next_step(self) -> Iterator[Stall]:
         """Yield the stalls that clients saw, at whichever nodes, until a fault began or ended."""
+        # The last period is left out, because it never ends.
         *bounded, _ = self._periods
         limit_ns = self._guarantee.stall_max_ns  # Leaving out shorter periods only saves time.
         long = (period for period in bounded if period.until_ns - period.since_ns > limit_ns)
