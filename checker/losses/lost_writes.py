@@ -453,5 +453,6 @@ def _describe_reader(read: Op) -> str:
 
 def _had_no_effect(op: Op) -> bool:
     if isinstance(op.call, Put) and isinstance(op.outcome, Ok):
+        # A put answers whether it took effect.
         return op.outcome.values != (True,)
     return isinstance(op.outcome, Failed) or did_not_swap(op)

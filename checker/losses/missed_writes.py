@@ -196,6 +196,7 @@ def _clearer_proof(
     Return ``None`` to keep ``first``. An anomaly ``has_legend`` if it lists transactions as T1, T2
     and so on, and its ``given`` says what it assumes besides the operations that it shows.
     """
+    # This kind comes from the checker of linearizability, whichever algorithm it used.
     is_from_search = first.kind == "nonlinearizable"
     has_few_ops = 0 < len(first.evidence) <= _PROOF_OPS_MAX
     is_long = not has_few_ops or (is_from_search and bool(first.given))
