@@ -76,6 +76,7 @@ class GuardedModel(ModelProxy):
             self.installs, self.needs = self._installs, self._needs
 
     def step(self, state: Any, call: Call, outcome: Ok | None) -> Any:
+        # A ``StoredCall`` is no call of a client. It only sets the initial state of a key.
         if isinstance(call, StoredCall):
             return self._initial_state(call)
 
@@ -173,6 +174,7 @@ class GuardedModel(ModelProxy):
             case Choice(states=states):
                 reached = frozenset(map(self._snapshot, self._call_user(list, states)))
                 return Choice(reached) if reached else Inconsistent("no state can follow")
+            # ``None`` counts as a state only in a model whose first state is ``None``.
             case None if not self._uses_apply and self.model.initial is not None:
                 raise self._bad_return_error(call, after, "a state, a Choice or an Inconsistent")
             case _:
@@ -187,6 +189,7 @@ class GuardedModel(ModelProxy):
 
         after, answer = result
         try:
+            # ``compare_answer`` returns an ``Inconsistent``, or ``None`` if the answer fits.
             return compare_answer(answer, call, outcome) or after
         except UnsupportedValue as error:
             raise user_error_in(self._method, f"an answer of {self._label}: {error}") from error

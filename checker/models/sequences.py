@@ -61,4 +61,5 @@ class AppendList(Model[ListState]):
 
 def _elements(outcome: Ok) -> Hashable:
     value = outcome.values[0]
+    # The ``value_key`` of a list is the tuple of the keys of its elements, like a state.
     return () if value is None else value_key(value)

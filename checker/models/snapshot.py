@@ -60,6 +60,7 @@ class Snapshot:
     def reversed_copy(self) -> Any:
         """Return an equal state whose dicts have their entries in the opposite order."""
         if self._copy is copy:
+            # The state has only one mutable part, so it is itself the dict to reverse.
             return dict(reversed(self._state.items()))
         state = self.copy()
         walk = _StateWalker(ordered=False)

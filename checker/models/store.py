@@ -121,6 +121,7 @@ def _elements(value: Hashable) -> tuple[Hashable, ...]:
 
 def _is_list(value: Hashable) -> bool:
     """Return whether ``value``, as tagged by ``value_key()``, is a list and not a scalar."""
+    # A scalar is tagged as (type, value), such as (int, 3). A list is a tuple of tagged values.
     return isinstance(value, tuple) and not (len(value) == 2 and isinstance(value[0], type))
 
 
