@@ -189,6 +189,8 @@ class Ledger:
             self.violations.checked.add(Invariant.LEADER_COMPLETENESS)
 
         for log in logs:
+            # Try the entries that are known to have been committed before this term, and then those
+            # of which we know only that they were created before it, and committed at some time.
             entry = _last_before(self._by_commit_term, log.term)
             if entry and self._lacks(log, entry):
                 self._report_gap(log, entry)

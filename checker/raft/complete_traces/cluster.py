@@ -144,6 +144,7 @@ class ClusterMonitor:
         """
         term, digest = event.term, event.digest
         prefix, new = extend(log, term, digest, ref)
+        # An entry is an orphan until we have seen the leader of its term append it.
         if new:
             self._by_chain[prefix.chain] = prefix
             if not is_leader:
@@ -273,6 +274,7 @@ class ClusterMonitor:
         for term in sorted(self._elections):
             for election in self._elections[term]:
                 votes = self._votes.get(term, {}).get(election.ref.node, set())
+                # A node without a complete trace is assumed to have voted for the leader.
                 check_election(
                     violations, term, election.voters, votes | gaps.untraced, election.ref
                 )

@@ -246,6 +246,7 @@ class _NodeMonitor:
 
         self.line += 1
         ref = TraceRef(self.name, self.line, event)
+        # ``_on_event_while_down`` also notes the gap in the trace, or reports a violation.
         if self._is_running or isinstance(event, Booted) or self._on_event_while_down(ref):
             try:
                 self._dispatch(event, log, ref)

@@ -91,6 +91,7 @@ class ReplicaMonitor:
         if is_first_boot:
             self._cluster.memberships.record_initial(self._node, event.members)
             self.tracked = not event.last_index  # Otherwise its log is older than its trace.
+        # The log is not known yet. If it can be recovered, this is repeated with it below.
         self._membership.record_boot(event.members, [], ref)
         if not self.tracked:
             return
@@ -416,6 +417,7 @@ class ReplicaMonitor:
         if event.index >= self._commit:
             self._commit, self._commit_ref = event.index, ref
             self._commit_max = max(self._commit_max, event.index)
+        # Only a leader gives ``leader_term``; any other node has learned of the commit.
         if event.leader_term is None:
             self._cluster.record_follower_commit(prefix, ref)
         else:

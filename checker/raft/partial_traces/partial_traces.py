@@ -127,6 +127,7 @@ def _leader_terms(traces: Mapping[str, Sequence[PartialEvent]]) -> list[int] | N
         ]
         if not evidence:
             return None
+        # An ``appended`` event has no role. Its term had a leader, who created that entry.
         terms |= {event.term or 0 for event in evidence if event.role in (None, LEADER)}
     return sorted(terms)
 
@@ -321,6 +322,7 @@ class _NodeMonitor:
     # --- restarts, terms and votes -------------------------------------------------
 
     def _boot(self, event: PartialEvent, last: KnownEntry | None, witness: Witness) -> None:
+        # A node that was removed and comes back in term 0 has joined anew, with an empty disk.
         is_new_member = self._coverage.may_rejoin and event.term == 0
         has_disk = not (event.recovering or self._coverage.may_lose_data or is_new_member)
         if not has_disk:
@@ -444,6 +446,7 @@ class _NodeMonitor:
 
     def _raise_durable_max(self, last: KnownEntry) -> None:
         term_max, index_max = self._durable_max
+        # If the term is unknown, any term may be on the disk.
         term = math.inf if last.term is None else last.term
         self._durable_max = max(term_max, term), max(index_max, last.index)
 

@@ -184,6 +184,7 @@ class _LogReplay:
                 first += 1
 
             has_kept_growing = bool(poll.added) and grown_ns - reads[first].grown_ns >= HOLD_NS
+            # A single reading has no stable part, so without growth it shows only its entries.
             compared = reads[first:] if has_kept_growing else reads[-1:]
             yield self._view(compared, is_settled=False)
 
