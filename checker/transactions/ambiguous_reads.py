@@ -206,11 +206,13 @@ class Ambiguity:
         witnessed = writes[self.txn_of[reads] != self.txn_of[writes]]
         named = []
         for choice, delete in self.blind.items():
+            # An undecided delete shows no write to be effective, like one that found the initial
+            # nil.
             decision = decided.get(choice, INITIAL_WRITER)
             if decision == EFFECTIVE:
                 named.append(delete)
             elif decision != INITIAL_WRITER:
-                named.append(decision)
+                named.append(decision)  # It found the nil of this other delete, so that one wrote.
         effective: Int64s = self.void_if_idle[np.append(witnessed, np.array(named, dtype=np.int64))]
         return effective
 
@@ -381,6 +383,7 @@ def _sources(
     others = [m for m in write_ops if txn_of[m] != own]
     candidates = [m for m in others if columns.outcome[txn_of[m]] != FAILED] or others
     candidates.sort(key=lambda m: abs(int(columns.completed[txn_of[m]]) - ended_ns))
+    # ``reset`` has, for each key, the version that equals its initial value, if one was written.
     if columns.reset[columns.key[step]] == version:
         candidates.append(INITIAL_WRITER)
 

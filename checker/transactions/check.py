@@ -380,6 +380,7 @@ class _AmbiguousAnalysis:
             is_list_append=kind.is_list_append,
             # Each row is a write, and a final read that began after it was confirmed.
             final_reads=self._before_final[:, 1],
+            # Repeatable read demands the same order as serializability (``EQUIVALENT_MODEL``).
             is_serial="repeatable-read" in needed,
         )
         steps = len(inferred.columns.f)
@@ -393,6 +394,7 @@ class _AmbiguousAnalysis:
             return certain
 
         guess = self._guess()
+        # A result in place of decisions is the proof that no choice of writes will do.
         if isinstance(guess, TransactionResult):
             return guess
 
@@ -471,6 +473,7 @@ class _AmbiguousAnalysis:
         )
         solver = new_solver()
         found = solver.solve(self._budget)
+        # The solver returns decisions if it has found an order, and otherwise a ``Solution``.
         if not isinstance(found, Solution):
             return found
         if model not in (EQUIVALENT_MODEL.get(requested, requested) for requested in self._models):
@@ -640,7 +643,8 @@ def _direct_findings(
     cyclic = cyclic_edge_mask(graph)
     rows = [node for node in distinct(graph.src[cyclic]).tolist() if node < graph.txn_count]
     findings = list(dict.fromkeys((*known, *non_cycle_findings(inferred, describer))))
-    # For registers, the stronger models have better evidence of their own.
+    # For registers, look only if PRAM or one of its session guarantees was requested. The stronger
+    # models have better evidence of their own.
     if is_list_append or not implied_by("pram").isdisjoint(models):
         findings += session_violations(inferred, describer, rows, is_list_append=is_list_append)
 
@@ -818,6 +822,7 @@ def _summary(result: TransactionResult) -> str:
 def _describe_ambiguity(inferred: Inferred, describer: TxnDescriber) -> str:
     version = int(inferred.writes.repeated.argmax())
     key = describer.key(int(inferred.columns.version_key[version]))
+    # ``reset`` has the versions that equal their key's initial value, as the nil of a delete does.
     if version in inferred.columns.reset:
         return (
             f"{describer.value(version)} was written to {key},"

@@ -133,6 +133,7 @@ class TxnDescriber:
 
     def _where_read(self, row: int, key: int) -> str:
         """Return " in a scan" if a transaction on registers read ``key`` in no other way."""
+        # A history that ``subhistory`` has reduced has no ``ops``.
         if self._is_list_append or not self._columns.ops:
             return ""
         op, name = self._columns.ops[row], self._columns.keys[key]

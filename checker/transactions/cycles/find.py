@@ -420,6 +420,7 @@ class _CycleSearch:
             vertex, work = search(subgraph.arrays, pattern, edge, length_max, tree)
             done += work
             if vertex >= 0:
+                # From now on, only a shorter cycle is of interest.
                 length_max = int(distance[vertex]) - 1
                 # Follow the parents back to the start.  A vertex is ``node * states + state``, and
                 # its parent is ``edge * states + state``, with the state before that edge.

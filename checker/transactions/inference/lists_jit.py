@@ -125,6 +125,7 @@ def order_versions(steps: MicroOpArrays, writes: WriteIndex, marks: Marks) -> Li
                 aborted = version
             else:
                 marks.committed[t] = 1
+                # This stays -1 unless a failed append comes before this committed one.
                 if dirty_update[k] < 0:
                     dirty_update[k] = aborted
     return ListOrder(longest, position, dirty_update, has_bad_element)

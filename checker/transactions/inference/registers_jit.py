@@ -110,7 +110,7 @@ def link_register_reads(
         if w >= 0 and steps.outcome[txn_of[w]] != FAILED and txn_of[w] != t:
             add_edge(edges, txn_of[w], t, WR, key[m])
         elif not external[m]:
-            continue
+            continue  # It follows its own transaction's write, and saw no other one's valid write.
 
         # Find the last write with which the transaction replaced what it has read.
         for later in range(m + 1, steps.offset[t + 1]):

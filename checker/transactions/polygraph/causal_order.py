@@ -137,6 +137,7 @@ class ReachabilityMatrix:
         number ``first`` on. Call this for each ``(first, reach)`` in ``self.blocks()``.
         """
         accesses = self._accesses
+        # The count 0 is only a minimum: every key has a write, that of its initial state.
         key_offset = offsets(accesses.key, 0)
         work = int(np.diff(key_offset)[accesses.key[accesses.read]].sum())
         return _pairs(sized(overwritten_by_bits, work)(accesses, key_offset, first, reach))

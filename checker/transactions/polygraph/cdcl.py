@@ -112,6 +112,7 @@ class CdclSolver:
             if clause[0] == literal:
                 clause[0], clause[1] = clause[1], literal
             if not conflict and not is_true[clause[0]]:
+                # Position 0 stands for "none", since the search begins at 2.
                 free = next((i for i in range(2, len(clause)) if not is_true[clause[i] ^ 1]), 0)
                 if free:
                     clause[1], clause[free] = clause[free], literal

@@ -52,6 +52,7 @@ _ORDER_SUFFIXES: Final = {
 
 def describe_no_order(spec: OrderSpec) -> str:
     """Say in a sentence which kind of order does not exist."""
+    # The name of the anomaly ends in "-process" or "-realtime" if that order counts.
     return _DESCRIPTIONS[spec.kind] + _ORDER_SUFFIXES.get(spec.anomaly.rpartition("-")[2], "")
 
 
@@ -114,6 +115,7 @@ def explain_no_order(
 
     if model in FORBIDDEN_ANOMALY:
         search = solver_for(part(rows)).case_search(model)
+        # The answer is known. This call fills ``search.cases``.
         search.answer()
         return _explain_by_cases(FORBIDDEN_ANOMALY[model], search.cases, rows, describer)
     spec = ORDER_SPECS[model]
@@ -135,6 +137,7 @@ def _explain_by_proof(
     proof = ProofBuilder(
         shrunk, shrunk_describer, spec.kind, spec.ignored_edges, is_list_append=is_list_append
     )
+    # ``lines`` also sets ``proof.stale``, ``proof.keys`` and ``proof.alternatives``.
     lines = proof.lines() or tuple(
         f"T{reader + 1} is a final read, so {shrunk_describer.value(version)} was written last to"
         f" {shrunk_describer.key(int(shrunk.columns.version_key[version]))}"

@@ -55,6 +55,7 @@ def deduce(polygraph: Polygraph, deadline: Deadline) -> Polygraph | None:
     Cost: O(n^2) bits of memory for n transactions.
     """
     paths = _Reachability(polygraph)
+    # Each call of ``prune`` adds edges, which may decide further pairs.
     while paths.prune() and not paths.is_contradictory and not deadline():
         pass
     if paths.is_contradictory:

@@ -205,6 +205,7 @@ class ProofBuilder:
 
     def _add_client_edges(self, ignored_edges: tuple[int, ...]) -> None:
         columns = self._inferred.columns
+        # Under snapshot isolation, the start and the commit are two events, in that order.
         if self._commit:
             for row in range(len(columns.index)):
                 self._add((row, 0), _Edge((row, 1), "", implies_visibility=False))

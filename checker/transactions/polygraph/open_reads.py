@@ -120,6 +120,7 @@ class OpenReadSolver:
 
     def solve(self, budget: Budget) -> Decisions | Solution:
         """Return a decision for every choice, or why there is no order."""
+        # ``find_order`` returns a ``Solution`` only if it has found no order.
         found = Solution.NO_ORDER if self._fresh is None else find_order(self._fresh, budget)
         if isinstance(found, Solution):
             found = find_order(self._graph, budget)

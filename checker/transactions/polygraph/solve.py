@@ -65,6 +65,7 @@ def find_order(polygraph: Polygraph, budget: Budget) -> Int64s | Solution:
     polygraph = _preprocess(polygraph)
     may_deduce = bytes_to_deduce(polygraph) <= budget.bytes_max
     conflicts_max = _CONFLICTS_PER_TXN * polygraph.accesses.txn_count if may_deduce else inf
+    # ``UNKNOWN`` means that the search has met too many conflicts.
     if (found := _search(polygraph, budget, conflicts_max)) is not Solution.UNKNOWN:
         return found
     deduced = deduce(polygraph, budget.deadline)
@@ -126,6 +127,8 @@ def _search(polygraph: Polygraph, budget: Budget, conflicts_max: float) -> Int64
         if solver.size * _LITERAL_BYTES > budget.bytes_max:
             return Solution.MEMORY_LIMIT
 
+        # ``propagate`` returns [] if it finds no conflict, and ``violated_clause`` None if the
+        # order explains all reads.
         clause = solver.propagate(theory.assert_literal) or theory.violated_clause()
         if clause is None:
             assert is_valid_order(polygraph, order.position), "the order that was found is wrong"
@@ -163,6 +166,7 @@ class _OrderTheory:
                 self._read_clauses[conflict] = self._read_clause(write, ~other)
             return self._read_clauses[conflict]
         literal = self._write_literal(write, other)
+        # One of the two writes came first. This clause only makes the search decide which.
         return [literal, literal ^ 1]
 
     def distance(self, literal: int) -> int:
@@ -201,6 +205,7 @@ class _OrderTheory:
         between = graph.commit[sources[(sources != reader) & (sources != initial)]].tolist()
         ways = [] if writer[write] == initial else [[(begin, hidden)]]
         ways += ([(hidden, commit), (commit, begin)] for commit in between)
+        # Ruling out one of these ways adds no edges.
         return [self._new_literal(edges, []) for edges in ways]
 
     def _edges_for(self, older: int, newer: int) -> list[tuple[int, int]]:

@@ -84,6 +84,7 @@ def check_visibility(
     if is_list_append:  # A read after the reader's own append also shows whose appends came before.
         read = graph.src[graph.kind == WR], graph.dst[graph.kind == WR]
     chains = chains_of(inferred)
+    # This mask selects no edge at all unless ``sessions`` is true.
     process = (graph.kind == PROCESS) & sessions
     followers = graph.dst[process]
 
