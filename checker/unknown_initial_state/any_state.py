@@ -74,6 +74,7 @@ class AnyInitialStateChecker(Checker):
                     return verdict
                 break
 
+            # ``refute`` also chooses the initial state for the next try.
             if proven := search.refute(verdict.anomalies, history):
                 return verdict if proven == verdict.anomalies else Invalid(proven)
             if search.is_stuck or budget.deadline():
