@@ -102,6 +102,7 @@ def failure_of(verdict: Invalid) -> Failure:
     rest = [anomaly for anomaly in rest if not _repeats(anomaly, headline)]
 
     invariant = None
+    # In ``Severity``, all harms to clients come before ``RAFT_PROPERTY``.
     harms_clients = headline.severity < Severity.RAFT_PROPERTY
     if harms_clients:
         invariant = next((anomaly for anomaly in rest if anomaly.severity in _INVARIANTS), None)
@@ -149,6 +150,7 @@ def _first_wrong_step(
         # Raft's properties say what a wrong step leads to, so only other invariants can name one.
         steps = [anomaly for anomaly in rest if anomaly.severity is Severity.INVARIANT]
 
+    # A diagnosis may have moved ``at`` to the cause; ``until`` then says when the anomaly showed.
     shown_ns = min(shown.until or shown.at or 0 for shown in (headline, invariant) if shown)
     earlier = (step for step in steps if step is not invariant and (step.at or 0) <= shown_ns)
     return min(earlier, key=by_time, default=None)
