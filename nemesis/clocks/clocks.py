@@ -93,6 +93,8 @@ class NodeClock:
         if active is None:
             return Evidence()
         expired = loop_deadline(READ_TIMEOUT_S)
+        # A bump leaves the clock wrong after the fault, so a reading that comes a little later
+        # still shows its effect. Other conditions are lifted at once.
         while isinstance(condition, Bumped) and not active.last_reading and not expired():
             await pause(_POLL_INTERVAL_S)
         await self._lift(active)

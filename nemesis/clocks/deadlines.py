@@ -161,10 +161,14 @@ class DeadlineHandler:
 
         # ``new`` points to two timespecs: the timer's interval, and then its deadline.
         deadline_ns = _read_timespec_ns(call, new + TIMESPEC.size)
+        # The kernel can make the call if it disarms the timer (a deadline of 0), if the clock is
+        # right, or if faults leave this clock alone.
         if not deadline_ns or self._is_accurate(clock) or (now := self._clocks.read(clock)) is None:
             return None
         if deadline_ns <= min(now.node_ns, now.true_ns) and not _read_timespec_ns(call, new):
-            return None  # It fires once and at once, by either clock.
+            # The deadline has passed by both clocks and the interval is 0, so the timer fires
+            # immediately and only once, by either clock.
+            return None
 
         true_left_ns = (deadline_ns - now.node_ns) * PPM // (PPM + now.drift_ppm)
         true_ns = max(1, now.true_ns + true_left_ns)  # A deadline of 0 would disarm the timer.
@@ -208,6 +212,7 @@ class _TimedWait:
         now = self._clocks.read(self._clock)
         assert now is not None
         if (left_ns := self._deadline_ns - now.node_ns) <= 0:
+            # Only a futex has a word. It fails at its deadline, whereas a sleep succeeds.
             return SyscallResult(errno.ETIMEDOUT if word else 0)
 
         if is_held and _has_pending_signal(call):

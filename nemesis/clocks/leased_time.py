@@ -109,6 +109,7 @@ class LeasedTime:
         request, address = call.arguments[:2]
         if call.name != "arch_prctl":
             return self._emulate_clock_read(call)
+        # A program sets up its thread-local storage as it starts, so it gets the stub now.
         if request == _ARCH_SET_FS:
             _apply_patch(self._patch, call)
         if request != REQUEST_LEASE:
@@ -118,7 +119,8 @@ class LeasedTime:
         if granted.ppm < 0:
             call.side_effect = _EARLY_TIMEOUTS
         lease = granted.pack()
-        if call.read(address, len(lease)) != lease:  # Or another thread asked first.
+        # The process has this lease already if another of its threads asked first.
+        if call.read(address, len(lease)) != lease:
             # The stub reads `until_ns` before and after the rest, and so notices a torn lease.
             call.write(address, bytes(_UNTIL_BYTES))
             call.write(address + _UNTIL_BYTES, lease[_UNTIL_BYTES:])
@@ -185,6 +187,8 @@ def vdso_unsupported_reason() -> str | None:
     if (machine := os.uname().machine) != "x86_64":
         return f"clock faults need x86-64, and this machine is {machine}"
     try:
+        # Only the place of the stub is needed here, so any twelve numbers will do as the origins.
+        # The trial writes back the byte that is there.
         offset = _plan_own_patch(CLOCKS)[0].offset + _own_vdso().start
         with Path("/proc/self/mem").open("r+b", buffering=0) as memory:
             first_byte = os.pread(memory.fileno(), 1, offset)

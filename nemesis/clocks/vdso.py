@@ -110,6 +110,7 @@ def plan_patch(image: bytes, origins_ns: Sequence[int]) -> tuple[Edit, ...]:
             start += len(_ENDBR64)
         after = start + _JUMP.size
         # A function may be a mere jump of two bytes; padding goes on to a multiple of 16.
+        # Our jump may then reach beyond the function's end, but only into that padding.
         if after > end and not (image.startswith(_PADDING, end) and after <= end + -end % 16):
             raise UnknownLayout(f"has no room for a jump in {function}")
         # 0xE9 is JMP, whose distance counts from the end of the instruction.

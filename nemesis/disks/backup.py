@@ -112,6 +112,8 @@ class Backup:
     def repair(self) -> bool:
         """Undo as much damage as is possible while the node is down; return whether any was."""
         reverted = self._revert()
+        # Reverting is not enough if data were taken away, or if a patch could not be reverted
+        # because the node has changed those bytes or their file.
         needs_copy = self._copy.exists() and (self._has_lost_data or not all(reverted))
         if needs_copy:
             if self._was_ready:  # The copy lacks whatever the node has written since.

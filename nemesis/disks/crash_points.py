@@ -161,7 +161,8 @@ class CrashPoints:
         if (point := self._point) is None:
             return None
 
-        # No shared file is torn: the other nodes would write on behind the partial record.
+        # A crash may come at a file in the shared directory, but a torn write only at one of the
+        # node's own: the other nodes would append to a shared file behind the partial record.
         name_of = reachable_name if point.tear_rng is None else relative_name
         names = [name for path in call.paths if (name := name_of(self._directory, path))]
         with self._lock:
@@ -228,6 +229,7 @@ class CrashPoints:
         if point.is_after:
             when = "after"
             expired = loop_deadline(RETURN_TIMEOUT_S)
+            # The supervisor stops the process as the call returns (``stop_on_return``).
             while not tree.is_stopped(call.tid) and not expired():
                 await pause(tree.POLL_INTERVAL_S)
         else:
@@ -253,6 +255,7 @@ def _tear_offsets(call: SystemCall) -> tuple[int, range]:
         return 0, range(0)
     start, length, whence, _ = call.write_span(status.st_size)
     if whence == "unknown":
+        # The data come from another file, as in ``sendfile``, so we cannot write a part of them.
         return start, range(0)
     step = 1 if start >= status.st_size else SECTOR_BYTES
     return start, range(start - start % step + step, start + length, step)

@@ -138,6 +138,7 @@ class Disks(NodeHooks):
         self._removed = removed
 
         self._moments = [fault.moment for fault in planned if isinstance(fault, CrashAt)]
+        # A torn write is a crash before the write, of which Hearsay then does the beginning.
         self._moments += [
             CrashMoment.BEFORE_WRITE for fault in planned if isinstance(fault, CrashTorn)
         ]
@@ -275,7 +276,9 @@ class Disks(NodeHooks):
         """Start ``node`` by calling ``start``, and excuse a failure that its disk explains."""
         if self._is_damaged(node) and not self._nodes.is_running(node):
             outlives = getattr(self._nodes.guarded.system, "outlives_removal", False)
-            if node in self._removed and not outlives:  # It may exit whatever its files hold.
+            # A removed node may exit whatever its files hold, so an exit would not show that it
+            # refuses the damage. It is started in the ordinary way, with the damage.
+            if node in self._removed and not outlives:
                 self._files[node].backup.accept_damage()
                 self.absent.discard(node)
             elif await self._start_or_repair(node):
@@ -306,6 +309,7 @@ class Disks(NodeHooks):
         node = NodeId(death.name)
         self._stop_supplies(node)  # Its damaged files may be repaired at once.
         if node in self._start_attempts:
+            # ``_try_start`` is starting this node with damaged files, and judges the exit itself.
             self._start_attempts[node].exit = ProcessFailed(
                 death.cause, death.last_log_lines, death.exit_status
             )
@@ -321,6 +325,7 @@ class Disks(NodeHooks):
                 LoggedLine(node=node, text=fatal_line(death.last_log_lines))
             )
         if self._had_error(node):
+            # While the disk is still faulty, the end of that fault restarts the node instead.
             if not self._disks[node].conditions and self._nodes.restart(node):
                 self._report(node, f"{node} {death.cause} after an injected disk error")
             return True
@@ -448,7 +453,8 @@ class Disks(NodeHooks):
 
     def _cut_node(self, node: NodeId, torn: Tearing, others: Collection[Path]) -> Evidence:
         supply = self._supplies[node]
-        # Its supply has not seen what other nodes have synced there.
+        # If another node has opened files in this node's directory, a rollback could discard what
+        # that node has synced: this supply sees only the system calls of its own node.
         opened = (other.opened_beside for other in self._supplies.values() if other is not supply)
         if any(supply.directory in directories for directories in opened):
             supply.close()
@@ -550,6 +556,7 @@ class Disks(NodeHooks):
         backup = self._files[node].backup
         refusal = await self._try_start(node)
         if refusal is not None and self._fails_calls(node):
+            # The failing disk may be the cause instead of the damage, so the damage stays for now.
             self._report(node, f"{node} does not start before its disk is repaired: {refusal}")
             return True
 
@@ -561,6 +568,7 @@ class Disks(NodeHooks):
             if not backup.is_damaged:
                 self.absent.discard(node)
                 return False
+            # Some damage remains, so the node may rightly refuse again.
             refusal = await self._try_start(node)
 
         if refusal is None:

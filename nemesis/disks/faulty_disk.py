@@ -98,6 +98,7 @@ class FaultyDisk:
             return Evidence()
         with self._lock:
             lifted = self._active.pop(self.conditions.index(condition))
+            # Only a write that is sent after this repair can show that the node has recovered.
             if self.failed_at_ns is not None:
                 self.failed_at_ns = monotonic_ns()
         what = "syncs that were held" if isinstance(condition, SlowToSync) else "calls that failed"
@@ -172,7 +173,7 @@ class FaultyDisk:
         if call.name not in WRITES or call.is_aio or name in active.filled:
             return 0
         active.filled.add(name)
-        # Only the model of a power loss listens for failed syncs.
+        # ``Disks`` passes ``on_failed_sync`` only if the run also plans a power loss.
         return write_half(call, may_lose_power=self._on_failed_sync is not None)
 
 

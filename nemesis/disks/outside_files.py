@@ -38,7 +38,8 @@ class OutsideFiles:
     def find(self, root_pids: Mapping[str, int], nodes: Mapping[str, Node], since_s: float) -> str:
         """Describe a file that has got data after the time ``since_s``; return "" if none has."""
         trees = tree.list_trees(root_pids.values())
-        # The system file may write a configuration for each start, which is no data of the node.
+        # The system file may write a configuration for each start, which is no data of the node. So
+        # two scans are compared only if all nodes run, and none has restarted in between.
         is_undisturbed = root_pids == self._root_pids and len(root_pids) == len(nodes)
         earlier = self._named if is_undisturbed else {}
         self._root_pids, self._named = root_pids, {}
@@ -64,6 +65,7 @@ def _open_for_writing(process: Path) -> list[tuple[Path, os.stat_result]]:
     files = []
     for link in (process / "fd").iterdir():
         with suppress(FileNotFoundError):  # It has been closed.
+            # The mode of a link in /proc/PID/fd shows whether it was opened for writing.
             if link.name not in _OUTPUT_DESCRIPTORS and link.lstat().st_mode & stat.S_IWUSR:
                 files.append((link.readlink(), link.stat()))
     return files

@@ -43,10 +43,12 @@ def reports_bug(logs: Logs, line: str) -> bool:
     """Return whether a line of a node's log reports a bug, even if the node's files are damaged."""
     if reports_cpu_fault(line):
         return True
+    # The system declares these lines as its way to refuse damaged files.
     if _matches(logs.damage_errors, line):
         return False
     if _FAILED_ASSERTION.search(line):
         return True
+    # An alarm such as a panic is a proper refusal if its message names the damage.
     return _matches(logs.alarms, line) and not _DAMAGE.search(message_of(line))
 
 

@@ -76,6 +76,7 @@ def _reopen(call: SystemCall, span: WriteSpan, stack: ExitStack) -> int:
     stack.callback(os.close, file)
     os.set_blocking(file, not flags & os.O_NONBLOCK)
     os.lseek(file, int(position), os.SEEK_SET)
+    # A write at a given offset moves no position, so the caller can keep its descriptor.
     if span.whence == "given":
         return file
 

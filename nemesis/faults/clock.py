@@ -23,6 +23,7 @@ class ClockFault(NodeFault, frozen=True):
     needs = (Capability.CLOCK,)
 
     def __post_init__(self) -> None:
+        # The condition's constructor validates the values.
         self.condition()
 
     def describe(self) -> str:

@@ -100,7 +100,7 @@ class DiskSlow(DiskConditionFault, frozen=True, tag="disk:slow"):
     latency_ns: Nanos
 
     def __post_init__(self) -> None:
-        self.condition()
+        self.condition()  # The condition's constructor validates the latency.
 
     def describe(self) -> str:
         return f"slow the disk of {describe_target(self.target)} by {self._format_latency()}"

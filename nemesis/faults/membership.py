@@ -51,7 +51,8 @@ class ReplaceNode(NodeFault, frozen=True, tag="membership:replace"):
 
     async def inject_node(self, node: NodeId, controls: Controls) -> Evidence:
         removed = await controls.members.remove(node)
-        if not removed.effect:  # A member that has forgotten everything is another fault.
+        # A node that is still a member keeps its data: wiping it would be ``damage:wipe``.
+        if not removed.effect:
             return removed
         return merge_evidence((removed, await controls.disks.wipe_disk(node)))
 

@@ -294,7 +294,7 @@ class FlappingPartition(LinkFault, frozen=True, tag="partition:flapping"):
     nodes_min = 2
 
     def __post_init__(self) -> None:
-        Flapping(self.period_ns)
+        Flapping(self.period_ns)  # The condition's constructor validates the period.
 
     def describe(self) -> str:
         return f"isolate another node every {self.period_ns / 1e6:g} ms"
@@ -587,7 +587,11 @@ def degraded_name(condition: Condition) -> str:
 
 
 def _duplicates_requests(condition: Condition) -> bool:
-    """Return whether requests may arrive twice, which clients rule out (``ClientSession``)."""
+    """Return whether requests may arrive twice.
+
+    Such a condition is kept off the links of clients, because a client assumes that each request
+    which it sends is executed at most once (``ClientSession``).
+    """
     match condition:
         case Lossy(duplication=probability):
             return probability > 0

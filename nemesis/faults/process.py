@@ -68,6 +68,7 @@ class Pause(NodeFault, frozen=True, tag="pause"):
         return Evidence(effect=True)
 
     async def undo(self, nodes: Sequence[NodeId], controls: Controls) -> Evidence:
+        # The pause took effect if its nodes have sent nothing since ``expect_silence``.
         effect = merge_evidence(
             Evidence(effect=controls.links.was_silent(node)) for node in nodes
         ).effect

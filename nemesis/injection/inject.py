@@ -96,7 +96,8 @@ async def inject(
     if controls.is_client_quorum():
         fault = for_client_quorum(fault, controls.names)
 
-    # Asking for the leader takes time, which a fault at an event does not have.
+    # Asking for the leader takes time. A fault with a trigger must follow its event at once, so it
+    # asks only if it cannot choose its nodes otherwise.
     leader = None
     if trigger_node is None or _needs_leader(fault):
         leader = await controls.nodes.leader()
@@ -172,6 +173,7 @@ def _victims(
 def _needs_leader(fault: Fault) -> bool:
     """Return whether ``fault`` must know the leader in order to choose its nodes or links."""
     is_explicit = isinstance(getattr(fault, "target", None), TriggerNode | Named | All)
+    # ``Shun`` and ``Hub`` may cut links of the leader, whatever their target is.
     return not is_explicit or isinstance(fault, Shun | Hub)
 
 

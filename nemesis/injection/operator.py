@@ -89,7 +89,9 @@ class Operator(NodeHooks):
     async def end_fault(self, name: str, nodes: Sequence[NodeId]) -> Evidence:
         evidence, errors = [], []
         for node in (node for node in nodes if (name, node) in self._active):
-            if not self._nodes.is_active(node):  # A generator has only one try.
+            # A generator can be resumed only once, so that try is not spent on a node that is
+            # unavailable. The fault stays active, and ``end_faults`` undoes it later.
+            if not self._nodes.is_active(node):
                 errors.append(f"{node} is unavailable, so {name} is undone at the end of the run")
                 continue
             try:
@@ -186,7 +188,7 @@ class Operator(NodeHooks):
         if node not in self.removed or getattr(self._guarded.system, "outlives_removal", False):
             return False
         self._exited.add(node)
-        self._nodes.start_blockers.add(self, node)
+        self._nodes.start_blockers.add(self, node)  # ``readmit`` lifts this blocker.
         return True
 
     async def transfer(self, target: NodeId) -> Evidence:

@@ -93,6 +93,7 @@ class Catalogue:
         if not (possible := self._supported_templates(kind, nodes)):
             error = EnvironmentFailure if self.forbids(kind, nodes) else ImpossiblePlan
             raise error(f"{kind}: {self.explain_unsupported(kind, nodes)}")
+        # A kind without any default template was asked for by name, and so gets all possible ones.
         return [template for template in possible if self._are_default([template])] or possible
 
     def forbids(self, kind: str, nodes: Sequence[NodeId]) -> bool:

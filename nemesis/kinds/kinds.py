@@ -107,7 +107,8 @@ class FaultSeries:
         if not self.repeats:
             return "; then ".join(fault.describe() for fault in self.faults)
         duration = f", for {self.active_ns / 1e6:g} ms" if self.active_ns else ", undone at once"
-        if isinstance(self.faults[0], Custom):  # It is in a series if there is nothing to undo.
+        # A system's own fault is put into a series only if it has nothing to undo.
+        if isinstance(self.faults[0], Custom):
             duration = ""
         what = ", ".join(dict.fromkeys(fault.describe() for fault in self.faults))
         return f"every {self.period_ns / 1e9:g} s{duration}: {what}"
@@ -171,7 +172,8 @@ def templates_of(
         return [template for template in factory(nodes) if _fits(template, nodes)]
 
     kind = without_variant(name)
-    # A fault that is the only usual variant of its kind bears the kind's name: "kill".
+    # Take the kind's templates whose faults bear this variant's name. The faults of a kind's only
+    # usual variant bear the name of the kind instead: "kill" for "kill:once".
     return [
         template
         for template in templates_of(kind, nodes, kinds)

@@ -143,7 +143,9 @@ def _own_kinds(system: System, methods: Mapping[str, FaultMethod]) -> dict[str, 
 
 def _is_default(system: System, fault: Fault) -> bool:
     if isinstance(fault, Partition | FlappingPartition) and not overrides(system, "command"):
-        # Nodes that run elsewhere seldom talk to each other through the proxies.
+        # Without ``command``, the nodes run outside Hearsay, and seldom talk to each other through
+        # the proxies. So a partition is planned only if the system's own ``cut`` can make it, and
+        # that method cannot slow a link down.
         return overrides(system, "cut") and getattr(fault, "how", CUT) == CUT
     return _OPT_IN.isdisjoint(_requirements(fault))
 

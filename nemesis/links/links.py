@@ -66,6 +66,7 @@ class Links:
             return await self._firewall.lift(links, condition)
         bypassed = await self._bypasses.end(links, condition)
         evidence = await self._layer.lift(links, condition)
+        # If the nodes talked past the proxies, that overrides what the proxies have counted.
         return bypassed or evidence
 
     async def reset(self, links: Collection[Link]) -> Evidence:
@@ -91,8 +92,9 @@ class Links:
         if self.has_peer_traffic:
             await self._bypasses.scan()
         else:
-            # Only this tells nodes that talk past the proxies from nodes that never talk.  Their
-            # connections may be brief, so it looks as often as it can.
+            # No node has called another through the proxies. Either they never talk, or they talk
+            # directly, and only their sockets show which. Direct connections may be brief, so this
+            # looks every time, without the interval of ``scan``.
             await self._bypasses.scan_for_any_contact()
 
     def describe_bypass(self) -> str:
@@ -195,6 +197,7 @@ class _Firewall:
             method = "heal"
             try:
                 if self._cut_links - wanted:
+                    # Some link must be restored, and ``heal`` can only restore all of them.
                     await self._guarded.control(method)
                     self._cut_links.clear()
                 method = "cut"

@@ -125,6 +125,7 @@ def recovery_triggers(rng: random.Random, catalogue: Catalogue) -> Iterator[Trig
     """
     counts = range(1, max(_TRIGGER_COUNTS) + 1)
     while True:
+        # This pause is never injected. It stands for a fault that provokes no election or restart.
         triggers = [_choose_trigger(rng, Pause(Follower()), catalogue)]
         if ChangesFile not in catalogue.unsupported_triggers:
             triggers += (ChangesFile("*", _QUIET_NS, count=count) for count in counts)

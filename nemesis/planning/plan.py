@@ -133,7 +133,7 @@ def plan(
     """
     _check_arguments(until_ns, catalogue, at_once=at_once, at_events=at_events)
     timing = timing or FaultTiming()
-    # Seeds keep their schedules only as long as this order stays.
+    # Any fixed order would do, but changing this one would change the schedule of every seed.
     ordered = sorted(frozenset(kinds), key=lambda kind: (kind == "lossy", kind.split(":")[::-1]))
     templates_by_kind = [catalogue.templates(kind, nodes) for kind in ordered]
     if not templates_by_kind:
@@ -268,6 +268,8 @@ def _fill_with_follow_ups(
 
         first = steps_of(next(templates), at_ns + delay_ns, duration_ns)
         window_ns = end_ns - at_ns - duration_ns
+        # The two parts are the fault and its follow-up. The plan ends at the first that does not
+        # fit; but if it is still empty, it gets as much of that part as there is room for.
         for part in add_follow_up(rng, first, next(templates), window_ns, catalogue):
             fitting = [step for step in part if step.end_ns <= last_ns]
             if len(fitting) == len(part):
@@ -379,6 +381,7 @@ def _plan_paced(
 
         steps += (step for step in next_steps if step.end_ns <= last_ns)
         at_ns = max(step.end_ns for step in next_steps) + sample_ns(gap_ms)
+        # After a brief fault, the next one does not wait for service, and so hits the recovery.
         waits = not is_brief
     return steps
 

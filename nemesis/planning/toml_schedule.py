@@ -157,6 +157,7 @@ def _format_time(time_ns: int) -> str:
 
 def _limit_trigger(step: TimedFault, healed_ns: int) -> TimedFault:
     """Let a trigger without a limit give up in time for its fault to end by ``healed_ns``."""
+    # A step that ends exactly at ``healed_ns`` would get a limit of 0, which is not allowed.
     if step.when is None or step.when.within_ns is not None or step.end_ns == healed_ns:
         return step
     return replace(step, when=replace(step.when, within_ns=healed_ns - step.end_ns))

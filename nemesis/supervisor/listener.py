@@ -41,6 +41,7 @@ class SeccompListener:
 
     Attributes:
         has_missed: True if a signal interrupted the call before the one that was received last.
+            That call may have failed with EINTR, which the supervisor records as a side effect.
     """
 
     def __init__(self, descriptor: int, *, is_killable: bool) -> None:

@@ -51,6 +51,7 @@ class SignalHandlers:
         with suppress(OSError, struct.error):  # The kernel rejects a bad address, too.
             function, flags = _SIGACTION.unpack(call.read(address, _SIGACTION.size))
             if function in (SIG_DFL, SIG_IGN) or flags & _SA_RESTART:
+                # The test only saves time, since ``pid`` reads from /proc.
                 if self._interrupting:
                     self._interrupting.pop((call.pid(), signum), None)
             elif (program := call.program()) not in _SHELLS:

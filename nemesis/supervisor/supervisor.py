@@ -100,7 +100,8 @@ class Supervisors(NodeHooks):
             ("--supervisor", str(supervisor.channel), "--filter", supervisor.filter.hex()),
             (supervisor.channel,),
         )
-        supervisor.forget_side_effect()  # It has started all the same.
+        # The node has started, so what the supervisor did until now explains no later trouble.
+        supervisor.forget_side_effect()
 
     def possible_cause(self, node: NodeId) -> str:
         """Say what its supervisor has lately done to ``node`` that it need not survive; or ""."""
@@ -231,6 +232,7 @@ class Supervisor:
                 self._drain(listener)
 
         if self._held:
+            # After a failure, all held calls are let through at once.
             self._release_due(math.inf if self._has_failed else self._clock.now())
         if self._scan_due_ns <= self._clock.now():
             self._scan_futexes()
@@ -254,6 +256,7 @@ class Supervisor:
     def _read_inbox(self) -> bool:
         message, descriptors, _, _ = socket.recv_fds(self._inbox, _MESSAGE_MAX_BYTES, 1)
         if descriptors:
+            # The launcher of a new incarnation has sent its listener.
             self._signals.reset()
             os.set_inheritable(descriptors[0], False)
             self._listeners[descriptors[0]] = SeccompListener(
@@ -261,6 +264,7 @@ class Supervisor:
             )
             self._poll.register(descriptors[0], select.POLLIN)
         elif message != _CLOSE:
+            # The kernel drops the descriptor from a message if we have no room for it.
             raise ProcessControlError(f"cannot supervise {self._node}: too many files are open")
         return message != _CLOSE
 
@@ -283,6 +287,7 @@ class Supervisor:
             parts = [(word.address, len(word.value)) for word in words.values()]
             values = BytesIO()
             with suppress(OSError):  # Then each call looks at its own word.
+                # Any call of the process gives access to its memory, so take the first.
                 values = BytesIO(self._held[min(words)].call.readv(parts))
             for index, word in words.items():
                 if values.read(len(word.value)) != word.value:

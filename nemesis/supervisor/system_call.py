@@ -259,6 +259,7 @@ class SystemCall:
             for (address,) in struct.iter_unpack("=Q", addresses):
                 flags, operation, *arguments = _IOCB.unpack(self.read(address, _IOCB.size))
                 if name := _IOCB_COMMANDS.get(operation):
+                    # The arguments are laid out like those of ``pwritev2``, with the flags last.
                     yield SystemCall(name, self.tid, (*arguments, 0, flags), is_aio=True)
         except PermissionError:
             raise  # A sync would go unnoticed.

@@ -130,6 +130,8 @@ class DurableCopy:
             self._copy_range(range(self._intact_until, _END))
             self._intact_until = None
 
+        # Find the offsets that the write may touch. If it takes its data from another file, its
+        # place is "unknown", and it may touch any.
         covered = range(span.start, span.start + span.length)
         if span.whence == "unknown":
             covered = range(_END)

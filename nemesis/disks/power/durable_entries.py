@@ -63,6 +63,7 @@ class DurableEntries:
 
     def move(self, old: Path, new: Path) -> None:
         """Note a rename that is about to happen."""
+        # Within one directory, a single sync covers both names anyway.
         if old.parent == new.parent or not new.is_relative_to(self._root):
             return
         with suppress(FileNotFoundError, NotADirectoryError):  # The rename is going to fail.
@@ -162,6 +163,7 @@ class DurableEntries:
         self, path: Path, inode: Inode, ancestors: tuple[Inode, ...]
     ) -> Iterator[tuple[Path, Inode]]:
         for name, child in self._durable.get(inode, {}).items():
+            # Listings from different syncs can form a cycle, if directories were moved.
             if child not in ancestors:
                 yield path / name, child
                 yield from self._walk_durable(path / name, child, (*ancestors, inode))

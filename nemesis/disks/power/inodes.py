@@ -98,8 +98,10 @@ def chunks(one: int, other: int, size: int) -> Iterator[tuple[int, bytes, bytes]
         for offset in range(start, end, CHUNK_BYTES):
             length = min(CHUNK_BYTES, end - offset)
             first, second = (os.pread(fd, length, offset) for fd in (one, other))
-            # The kernel goes on with a readahead that the node began, up to the end of the file.
-            # Zeros in the first range may really be on the disk, and are costly to read again.
+            # Reading may continue a readahead that the node began, up to the end of the file.
+            # Preallocated space would then count as data, so its zeros are evicted from the cache.
+            # The range at offset 0 is exempt: its zeros may really be on the disk, and are costly
+            # to read again.
             if start and first == bytes(length):
                 os.posix_fadvise(one, offset, length, os.POSIX_FADV_DONTNEED)
             yield offset, first.ljust(length, b"\0"), second.ljust(length, b"\0")

@@ -218,6 +218,7 @@ class PageCache:
         losses: dict[Path, Loss | None] = {}
         skipped = defaultdict(list)  # The files that keep their unsynced data, by the reason.
         for path, found, has_name_outside in self._files():
+            # A file that was just brought back has a new inode, but its copy is under the old one.
             inode = originals.get(found, found)
             if inode not in self._copies:
                 if path in self._data_files:
@@ -284,6 +285,7 @@ class PageCache:
                     copy.close()
                     return
                 self._copies[inode] = copy
+                # A file that the node has just created keeps its empty copy: nothing is synced.
                 if not is_new:
                     copy.update(self._clock())
 

@@ -244,6 +244,7 @@ class PowerSupply:
             self._record_open(call)
 
     def _record_new_name(self, call: SystemCall) -> None:
+        # A path is missing if the kernel is going to reject the call.
         if len(call.paths) < 2:
             return
         old, new = map(Path, call.paths[:2])
@@ -273,7 +274,9 @@ class PowerSupply:
     def _record_sync(self, call: SystemCall) -> None:
         cache = self._cache
         synced = self._synced_by(call)
-        # Linux reports a failure through every descriptor of the file, but we did so only once.
+        # Linux reports a failed sync through every descriptor of the file, but we reported it
+        # through only one. A sync through another one has thus succeeded, and the node may rely on
+        # it, so the pages of the failed sync must count as written.
         if self._unnotified_fds and (call.pid(), call.descriptor) in self._unnotified_fds:
             for inode in synced:
                 cache.change(inode, DurableCopy.stop_skipping_pages)
@@ -298,6 +301,7 @@ class PowerSupply:
                 if span.is_durable:
                     self._note_synced([inode_of(status)])
                 update = partial(DurableCopy.write, call=call, span=span)
+            # These are the ``_CACHE_BYPASS_TRAPS``.
             case "mmap" | "fcntl" | "fadvise64":
                 update = DurableCopy.stop_skipping_pages
             case "fallocate" if second & ~_FALLOC_FL_KEEP_SIZE:  # fallocate(fd, mode, offset, ...)
@@ -310,6 +314,7 @@ class PowerSupply:
                 if size < status.st_size:
                     update = partial(DurableCopy.resize, intact_until=size)
 
+        # The filter tests only bits of the command, so other commands than F_SETFL get here, too.
         if call.name != "fcntl" or second == fcntl.F_SETFL:
             self._cache.change(inode_of(status), update)
 
@@ -337,6 +342,7 @@ class PowerSupply:
         if name := reachable_name(self.directory, str(path)):
             return any(matches(name, glob) for glob in self._patterns)
         if path.is_relative_to(self.directory):
+            # ``reachable_name`` leaves out only Hearsay's own files there, such as the log.
             return False
         if self._patterns == ALL_FILES:  # The data may be anywhere.
             is_ours = path.parent == self.directory.parent and (

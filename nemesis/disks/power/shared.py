@@ -31,6 +31,7 @@ class SharedSupply(PowerSupply):
             if not self.running:
                 self.on_start()
             self.running.add(node)
+            # ``on_start`` is skipped while other nodes run, but no sync may stay stalled.
             self._is_failing = False
 
     def on_node_stop(self, node: str) -> None:

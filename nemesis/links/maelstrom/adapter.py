@@ -75,6 +75,7 @@ class StdioAdapter:
         (stdin, sink), (source, stdout) = os.pipe(), os.pipe()
         self._process = process
         self._stream = LineStream(source, sink, self._on_line, self._on_close)
+        # This client needs only a name: ``_on_line`` takes its replies before they reach an inbox.
         self._handshake_client = self._router.add_client(lambda _: False)
         self._handshake_step = 0
         self._send_handshake()
@@ -165,6 +166,7 @@ class StdioAdapter:
 
     def _on_handshake_timeout(self) -> None:
         assert self._process is not None
+        # A paused node cannot answer, so it gets the whole time again.
         if self._process.paused:
             self._timer = self._loop.call_later(
                 self._handshake_timeout_s, self._on_handshake_timeout

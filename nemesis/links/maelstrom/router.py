@@ -273,6 +273,7 @@ class Router(LinkLayer):
     def _begin(self, states: Sequence[LinkState], condition: Condition) -> None:
         for state in states:
             state.impose(condition)
+        # A sorted list is a valid heap, and stays one when messages are left out.
         flights = sorted(self._in_flight)
         self._in_flight = []
         for flight in flights:

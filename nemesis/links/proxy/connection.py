@@ -98,6 +98,7 @@ class _Pipe:
 
         A reset would reveal that the link is cut or half-open, and these faults must be silent.
         """
+        # ``is_half_open`` stays true for good, and ``link_state.half_open`` only during the fault.
         return self.link_state.cut or (self.is_half_open and self.link_state.half_open)
 
     def on_readable(self) -> None:
@@ -403,6 +404,7 @@ class Connection:
         relay = self.relay
         assert relay is not None
         for pipe, out in ((self.forward, relay.to_server), (self.backward, relay.to_client)):
+            # ``_on_end`` is ``None`` once the connection has ended, which ``put`` itself may cause.
             if out and self._on_end is not None:
                 data = memoryview(bytes(out))
                 out.clear()

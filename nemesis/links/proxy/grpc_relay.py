@@ -316,6 +316,7 @@ class GrpcRelay:
         self._hold(action, send)
 
     def _fail(self, call: _Call, status: int) -> None:
+        # We answer in the server's place, so nothing else may be sent as this call's reply.
         call.reply_lost = call.reply_ended = True
         call.reply.put(
             Headers(
@@ -347,6 +348,7 @@ class GrpcRelay:
         call.request_ended = True
         if call.reply_ended:
             self._calls.pop(stream, None)
+        # A queue has a stream once it is sent. This request has then overtaken those that wait.
         if any(queue.stream for queue in call.requests):
             self._release_reordered()
 
@@ -386,6 +388,7 @@ class GrpcRelay:
 
     def _begin_reply(self, call: _Call) -> None:
         if call.reply_lost:
+            # ``DROP_REPLY`` is a condition of the request's link, so the loss is counted there.
             self._forward.counts.replies_dropped += 1
             return
         action = self._reply_action()

@@ -57,6 +57,7 @@ def connected_pairs(root_pids: Mapping[str, int]) -> set[tuple[str, str]]:
 
 def udp_listeners(root_pids: Mapping[str, int]) -> set[str]:
     """Return the nodes that have a UDP socket to which anybody may send."""
+    # The query yields nothing if the kernel does not support it; /proc is the slow fallback.
     sockets = [*_query_sockets("udp")] or _read_sockets("udp")
     inodes = {inode for state, *_, inode in sockets if state == _LISTENING["udp"]}
     owners = _nodes_by_socket(root_pids) if inodes else {}

@@ -134,7 +134,8 @@ class ProxyLayer(LinkLayer):
 
     def _unidentified_links(self, links: Collection[Link], condition: Condition) -> set[Link]:
         """Return the links of unidentified callers that must get ``condition`` with ``links``."""
-        if isinstance(condition, CallCondition):  # It might repeat a client's request.
+        # An unidentified caller may be a client, whose requests must never be repeated.
+        if isinstance(condition, CallCondition):
             return set()
         return {Link(UNIDENTIFIED, link.target) for link in links} & self._states.keys()
 

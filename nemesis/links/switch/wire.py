@@ -91,7 +91,8 @@ class Wire:
         """Deliver, hold, drop or answer a packet that the link's source has just sent."""
         self.link_state.counts.packets_sent += 1
         if packet.payload_bytes or packet.protocol == UDP:
-            # A kernel sends the rest even if nothing runs.
+            # Only data show that the node runs: the kernel of a paused node still sends packets
+            # without any, such as acknowledgements. ``was_silent`` uses this time.
             self.link_state.last_sent_s = now_s
         self._filter(packet, now_s)
 
@@ -100,6 +101,7 @@ class Wire:
         while self._held and self._held[0][0] <= until_s:
             due_s, _, packet = heapq.heappop(self._held)
             self.held_bytes -= packet.size_bytes
+            # Forget the connection once its newest packet is delivered.
             if self._last_due_s.get(packet.ports, due_s) <= due_s:
                 self._last_due_s.pop(packet.ports, None)
             self._outbox.append((self.link_state.link.target, packet.frame))
@@ -191,9 +193,11 @@ class Wire:
                 self._close(stream, ports, is_reset=bool(segment.flags & RST))
             return True
         if ports not in self.broken:
+            # The connection is unknown: it has been closed, or was forgotten as too old.
             return True
 
-        # The connection was broken (rule 5), but the source may have to learn of that later.
+        # The connection was broken (rule 5). The source gets no reset during a cut, nor while the
+        # fault that made the connection half-open is active.
         if self._must_be_silent or (self.broken[ports] and self.link_state.half_open):
             self._drop(segment)
         elif not segment.flags & RST:
