@@ -20,6 +20,7 @@ from hearsay.histories.op import Op
 
 def marks_final_reads(history: History) -> bool:
     """Return whether the history says which reads are final: it is a run's, or marks them."""
+    # ``last_reads_from`` is 0 exactly if the history is not from one of our runs.
     return history.last_reads_from > 0 or any(op.final for op in history.ops)
 
 
@@ -36,8 +37,10 @@ def final_reads(reads: Iterable[Op], history: History, *, are_marked: bool) -> l
     if not are_marked:
         return list(reads)[-1:]
     if not history.last_reads_from:
+        # This is another tool's file, with marks.
         return [op for op in reads if op.final]
     late = (op for op in reads if op.invoked >= history.last_reads_from)
+    # If the node of a read is unknown, its process stands in for it.
     last_by_node = {op.node or op.process: op for op in late}
     return list(last_by_node.values())
 

@@ -261,6 +261,7 @@ def _with_integer_times(ops: tuple[Op, ...]) -> tuple[Op, ...]:
     if not any(isinstance(op.invoked, float) or isinstance(op.completed, float) for op in ops):
         return ops
     for op in ops:
+        # The comparisons are negated so that NaN fails them, too.
         if not -math.inf < op.invoked < FOREVER or not op.completed >= op.invoked:
             raise _op_error(op, "completed", f"is {op.completed}, but the op began at {op.invoked}")
 

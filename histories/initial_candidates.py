@@ -86,6 +86,7 @@ def initial_candidates(
             steps_by_key.setdefault(call.key, []).append(_KeyStep(op, call, answer))
 
     likely = infer_initial_values(history)
+    # ``last_reads_from`` is 0 unless the history is from one of our runs.
     has_final_reads = bool(history.last_reads_from) or any(op.final for op in history.ops)
     return {
         key: _KeyHistory(steps, likely.get(key), in_real_time).candidates(
@@ -178,6 +179,7 @@ class _KeyHistory:
 
         # A compare-and-set is also a read: it answers with the value that it found.
         reads = [step for step in self.steps if isinstance(step.call, Read | CompareAndSet)]
+        # A tuple is no initial value of a register. This also leaves out ``UNREPORTED``.
         reads = [step for step in reads if step.is_ok and not isinstance(step.answer, tuple)]
         unwritten = [step.answer for step in reads if value_key(step.answer) not in written]
         if unwritten and not allows_garbage_reads:
@@ -236,6 +238,7 @@ class _KeyHistory:
             elements |= read.elements
             read_counts.update(read.elements.keys())
         first_read_at: dict[Hashable, int] = {}
+        # The latest reads come first, so that the earliest time is the one that stays.
         for read in sorted(reads, key=lambda read: read.step.op.completed, reverse=True):
             first_read_at |= dict.fromkeys(read.elements, read.step.op.completed)
 
@@ -341,6 +344,8 @@ class _KeyHistory:
         versions = [step.call.version for step in self._may_precede(puts, observers)]
         if not observers:  # Every put may have expected the wrong version.
             versions.append(max(versions, default=0) + 1)
+        # A state is (value, version), and version 0 is an absent key. A put does not show the
+        # value.
         states += [(None, version) if version else None for version in versions]
 
         valid = [state for state in states if state is None or _is_versioned(state)]

@@ -467,6 +467,7 @@ def observes(call: Call, outcome: Outcome) -> bool:
 
 def _is_nonempty(value: Value) -> bool:
     """Return whether ``value`` is neither nil nor empty."""
+    # The number 0 is a value, although Python takes it for false.
     return bool(value) or value == 0
 
 
@@ -483,6 +484,7 @@ def function_of(call: Call | MicroOp) -> str:
 
 def function_name(kind: type[Call]) -> str:
     """Return the function of a class of calls: "list-names" for ``ListNames``."""
+    # Only the stock calls are structs, and their tags are their functions.
     if issubclass(kind, Struct):
         return str(kind.__struct_config__.tag)
     return _hyphenate(kind.__name__)

@@ -56,6 +56,7 @@ def to_json(value: Any) -> Any:
     match value:
         case Struct() if not isinstance(value, StoredCall):
             parts = structs.astuple(value)
+            # A value that needs no translation comes back as the same object.
             if (written := to_json(parts)) is parts:
                 return value
             return type(value)(**dict(zip(value.__struct_fields__, written, strict=True)))

@@ -93,6 +93,7 @@ def user_call_classes(base: type[Call] = Call) -> Iterator[type[Call]]:
     """Yield every class of calls that users have defined in this process, the newest first."""
     for kind in reversed(base.__subclasses__()):
         yield from user_call_classes(kind)
+        # The structs among the subclasses are Hearsay's own calls.
         if not issubclass(kind, Struct) and not call_class_error(kind):
             yield kind
 

@@ -66,6 +66,7 @@ class Assertion(Struct, frozen=True, kw_only=True):
 
     @property
     def is_true(self) -> bool:
+        # To be hit satisfies a Reachable (``must_hit``), and violates an Unreachable.
         holds = self.must_hit if self.assert_type == "reachability" else self.condition
         return self.hit and holds
 

@@ -82,4 +82,5 @@ FAILURE_MODES: Final = Effect.ENDS_PROCESS | Effect.PAUSES_PROCESS | Effect.CUTS
 def failure_mode(kind: str) -> Effect:
     """Return the one of ``FAILURE_MODES`` that a kind of fault causes without warning, if any."""
     effects = effects_of(kind)
+    # A leader that is asked to end may hand over first, so that is no loss without warning.
     return Effect.NOTHING if effects & Effect.TRANSFERS_LEADERSHIP else effects & FAILURE_MODES

@@ -173,6 +173,7 @@ def _field(record: dict[str, Any], names: Sequence[str]) -> str:
         nested: Any = record
         for part in name.split("."):
             nested = nested.get(part) if isinstance(nested, dict) else None
+        # A name such as "log.level" may be a field as it stands, or a path into an object.
         if (value := record.get(name, nested)) and isinstance(value, str | int):
             return str(value)
     return ""

@@ -267,7 +267,7 @@ class _Builder:
         """Add the reads that the scan at ``position`` of ``op`` amounts to, if it was answered."""
         if answers is None or self._reads_of_scan is None:
             return
-        next(answers)
+        next(answers)  # Skip the scan's own answer; ``_reads_of_scan`` takes the rows from ``op``.
         reads = self._reads_of_scan(op, position)
         values = (value for _, value in reads)
         self._add_steps(tuple(Read(key) for key, _ in reads), prefix, values, op)
@@ -322,6 +322,7 @@ class _Builder:
         return seen_offset, _as_int32(pool)[_concat_ranges(begins, counts)]
 
     def _new_key(self, name: str, initial: Value) -> int:
+        # A single value that is given as a list's initial state stands for a list of one element.
         is_element = self._is_list_append and initial is not None and not isinstance(initial, tuple)
         self.initial.append(cast("Value", (initial,)) if is_element else initial)
         self._versions.append({})
@@ -379,6 +380,7 @@ def _prefix_encode(elements: tuple[Value, ...]) -> bytes:
     is_flat = encoded.rfind(b"[") == 0  # False for a nested list, and for a failed encoding.
     if not is_flat or b'"' in encoded:  # Equal sets and dicts may differ in their order.
         encoded = _encode_sorted(to_json(elements))
+    # A comma replaces the closing bracket, so that [1] is a prefix of [1, 2], but not of [12].
     return encoded[:-1] + b"," if elements else b""
 
 

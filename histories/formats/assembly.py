@@ -132,6 +132,7 @@ def assemble(
     for variant in (adapted, *alternatives):
         calls = [tuple(variant.read(invocation, end)) for _, _, _, invocation, end in spans]
         readings.append(reading(calls))
+        # The likeliest reading decides for all variants whether they get a second reading.
         likeliest = readings[0]
         if any(LeftOut(reason) in _NIL_READS for reason, _ in likeliest.left_out):
             nil_readings.append(reading(_reread_nil_reads(spans, calls, with_nil_reads(variant))))

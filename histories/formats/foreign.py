@@ -174,6 +174,7 @@ def _locate(
     sources: Sequence[TextFile], format_: str, number: int, name: str
 ) -> tuple[TextFile, Location]:
     """Return the file, line and column of a field of the entry with the index ``number``."""
+    # Only a report of etcd has several files. Their entries are numbered as one sequence.
     for source in sources[:-1]:
         count = sum(1 for _ in RecordFile(source).records())
         if number < count:
@@ -184,6 +185,7 @@ def _locate(
 
     if format_ in LOG_FORMATS:
         return source, _log_file(source, format_).locate(number, name)
+    # In these formats, the number of an entry is the index of its line.
     if format_ in {"porcupine-page", "isolation-text"}:
         return source, Location(number + 1, 1)
     return source, RecordFile(source).locate(number, name)

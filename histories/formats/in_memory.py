@@ -264,6 +264,7 @@ class _CallObjectCodec(Struct, frozen=True):
         answers: tuple[Any, ...] = ()
         if completion.is_return_value or "value" in fields:
             answers = (freeze_data(completion.value),)
+        # The result of a transaction is the list of the answers of its steps.
         if isinstance(call, Txn) and answers and isinstance(answers[0], tuple):
             answers = answers[0]
         elif answers == (None,) and not is_valid_answer_count(call, 1):

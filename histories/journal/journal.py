@@ -138,6 +138,7 @@ def read_journal(path: Path, progress: Callable[[int], None] = lambda _: None) -
     torn: str | None = None
     for block in _blocks(path):
         progress(len(block))
+        # The first block always takes the slow way, which checks the header.
         if events and (plain := _decode_block_fast(block)):
             events += plain
             continue
@@ -255,7 +256,8 @@ def encode_event(event: Event | NodeEvent) -> bytes:
     """
     if type(event) is Invoked:
         if (call := to_json(event.call)) is not event.call:
-            # The checks of a run need this, and may not have the class of a user's call.
+            # A user's call is encoded as a dict. It gets the field ``read_only``, because the
+            # checks of a run need that, and may not have the call's class.
             is_own_read = type(call) is dict and event.call.read_only
             event = replace(event, call=call | {"read_only": True} if is_own_read else call)
     elif type(event) is Completed and (outcome := to_json(event.outcome)) is not event.outcome:

@@ -168,6 +168,7 @@ class _HistoryBuilder(Struct):
             if not 0 <= process <= _PROCESS_MAX:
                 raise self._error("process", f"{process} is not a valid process number")
         elif time < last.completed:
+            # This includes an op in progress or indeterminate, which completes at ``FOREVER``.
             raise self._overlap_error(event, last)
 
         self.last_ops[process] = op = Op(

@@ -112,6 +112,7 @@ def describe_call(call: Call | MicroOp) -> str:
         case CompareAndSet(expected=expected, replacement=replacement):
             return f"{f} {key} {describe_value(expected)} -> {describe_value(replacement)}"
         case Scan(end=end, where=where):
+            # A range without an end is printed with nil, so an end that is named "nil" gets quotes.
             limit = describe_value(end) if end in (None, "nil") else describe_key(end or "")
             return " ".join([f, key, limit, *map(describe_value, where)])
         case Poll(start=start):

@@ -163,6 +163,7 @@ class _Parser:
 
     def _arguments(self, f: str) -> list[Scalar]:
         arguments: list[Scalar] = []
+        # The end of a scan's range is a key, and so needs no quotes.
         if f == "scan" and self._peek() != "nil":
             arguments.append(self._key(f))
         while self._peek() not in _ENDS_CALL and not self._begins_answer(f, arguments):
@@ -197,7 +198,7 @@ class _Parser:
                 raise MalformedHistory(
                     "each step must end with ; or }", line=self._line, field="call"
                 )
-        if separator != "}":
+        if separator != "}":  # The brace is still to be taken, as in "{ }" or "{ read x; }".
             self._take()
         return Txn(store, tuple(steps))
 

@@ -129,7 +129,8 @@ class ObjectCodec:
             )
             return
 
-        # A completion may fill in its invocation: ``:write nil`` may end as ``:write 3``.
+        # A completion may fill in its invocation: ``:write nil`` may end as ``:write 3``. A return
+        # value, as in Porcupine's files, never does that, and a delete has no argument to fill in.
         key, output = self.split_answer(key, completion)
         may_fill = (
             self.completion_fills_args
@@ -162,6 +163,7 @@ class ObjectCodec:
         Raises:
             CodecError: The answer has the wrong shape for this kind of call.
         """
+        # An answer of false is a refusal, unless it only repeats a false that was written.
         if output is False and argument is not False:
             return DecodedOp(call, Failed("answered false")), ANSWERED_FALSE
         return DecodedOp(call, Ok()), *unused_answer(argument, output, entry)

@@ -165,6 +165,7 @@ class QueueCodec(ObjectCodec):
         if isinstance(taken, list) and completion is not None and completion.type != "fail":
             # Even a drain of unknown outcome may say what it received before it broke off.
             yield from (DecodedOp(Dequeue(key), Ok(to_scalar(element))) for element in taken)
+        # A drain takes no argument, but its invocation may repeat the answer.
         if argument != taken:
             yield from unused_argument(argument, invocation)
 

@@ -132,6 +132,7 @@ class LockCodec(ObjectCodec):
                 yield from decoded_ok(call, output)
             case _:
                 yield from super().decode_answer(call, argument, output, entry)
+        # An argument that did not become the number of permits is reported as unused.
         if argument != call.permits:
             yield from unused_argument(argument, entry)
 

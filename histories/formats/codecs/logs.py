@@ -101,6 +101,7 @@ class KafkaCodec:
         entry, is_completion = invocation, False
         if completion is not None and completion.value is not None:
             entry, is_completion = completion, True
+        # A step is a list such as ["send", key, message], so ``step[0]`` is its function.
         if any(step[0] in _OFFSET_STEPS for step in _steps(entry)):
             yield _decode_offset_txn(entry, completion)
             return

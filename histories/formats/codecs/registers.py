@@ -120,6 +120,7 @@ class RegisterCodec(ObjectCodec):
     def inserts_create_keys(self, entries: Sequence[HistoryEntry]) -> bool:
         """Return whether inserts may create registers; if reads return more, they fill a set."""
         inserted = [self.split_key(entry)[1] for entry in entries if entry.f in _INSERTS]
+        # If lists are inserted, then a read of a list may well return a register's one value.
         if any(isinstance(value, list) for value in inserted):
             return True
         return not any(
@@ -226,12 +227,15 @@ class RegisterCodec(ObjectCodec):
     ) -> Iterator[Decoded]:
         """Yield the operations of a delete, which may answer whether the key was there."""
         if output is False:
+            # The key was not there, so the delete amounts to a read of nil.
             yield DecodedOp(Read(call.key), Ok(None))
             return
         yield DecodedOp(call, Ok())
         if output is True and entry.is_return_value:
             yield DELETE_FOUND_KEY
-            if self.absent is None:  # A text may be there, and yet be empty.
+            # This holds only for registers. In ``StringCodec``, an absent key counts as "", which a
+            # key that is there may hold, too.
+            if self.absent is None:
                 # A compare-and-set from nil that fails says just this: the key held something.
                 yield DecodedOp(CompareAndSet(call.key, None, None), Ok(UNREPORTED))
         yield from unused_answer(argument, output, entry)

@@ -262,6 +262,7 @@ class TxnCodec:
         value = step[2] if len(step) > 2 else None
         if "write" not in self.writes:
             return to_ordered_elements(value, entry)
+        # Where lists and registers are mixed, only a vector is taken for a list of elements.
         is_whole = "append" not in self.writes or isinstance(value, EdnSet | dict)
         return to_scalar(value) if is_whole else to_elements(value)
 

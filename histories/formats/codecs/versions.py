@@ -109,7 +109,9 @@ def _decode_put(
     has_returned = completion.time is None or completion.time != invocation.time
     if is_over(error) and (has_returned or completion.type != "info"):
         return DecodedOp(put, Ok())  # "ErrMaybe": it has ended, and may or may not have written.
-    if "nokey" in error and put.version:  # It has changed nothing, and found no key.
+    # The put expected an existing key (a version above 0), and found none. It has changed nothing,
+    # so it amounts to a read of nil.
+    if "nokey" in error and put.version:
         return DecodedOp(Read(put.key), Ok(None))
 
     # An unknown outcome counts as a mismatch only if its error has the exact name.

@@ -174,6 +174,7 @@ def entries_of(records: Iterable[Data], left_out: Counter[str]) -> list[HistoryE
         error = operation.output.error or operation.output.client_error
         for index, (kind, steps) in enumerate(store.transactions(operation)):
             # Only one of the things that a request may have done can belong to its client.
+            # The others get negative numbers, which ``assign_process_ids`` replaces by unused ones.
             process = -1 - len(entries) if index else operation.client_id
             invocation = HistoryEntry(
                 number=number,
@@ -293,6 +294,7 @@ class _Store:
             if action.type == "range-operation":
                 yield from self._reads(action.range or _Range(), result.pairs or ())
             elif action.type == "delete-operation" and not result.deleted:
+                # A delete that deleted nothing has found its key absent.
                 yield ["r", (action.delete or _Write()).key, None]
             else:
                 yield from _writes((action,))

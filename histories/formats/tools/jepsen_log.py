@@ -74,6 +74,8 @@ class LogFile(Struct, frozen=True):
                     "value": parts["value"] if _is_nemesis(parts) else value,
                     "error": _error(parts, items),
                 }
+                # Further values that are not the error go into a made-up field, so that they are
+                # reported as unknown instead of being dropped.
                 if items[1:] and entry["error"] != items[1]:
                     entry["after the value"] = items[1:]
 

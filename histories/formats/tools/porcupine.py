@@ -176,6 +176,7 @@ def entries_of_events(
     try:
         entries = entries_of(operations_of(records.items(), renames))
     except MalformedRecord as error:
+        # The "times" of a joined record are the indexes of its two events in the file.
         at = records[error.number]["return" if error.field == "Output" else "call"]
         raise MalformedRecord(error.problem, cast("int", at), "Value") from error
 
@@ -518,7 +519,8 @@ def _answer(f: str, output: _GoStruct) -> Data:
         flag = succeeded if is_present is None else is_present
         answer = output.take(*_VALUES) if flag is None else flag
     elif succeeded is False and (f == "cas" or is_present is None):
-        # With a field for reads beside it, the flag is one that only a compare-and-set sets.
+        # The call was not done. But if the Output also has a flag such as ``Found``, all calls
+        # share one struct, and only a compare-and-set sets ``succeeded``.
         answer = False
     elif output.has(*_PREVIOUS) and (f != "cas" or succeeded is None):
         old = output.take(*_PREVIOUS)
