@@ -137,6 +137,7 @@ class Workload:
     def __init_subclass__(cls) -> None:
         super().__init_subclass__()
         if "name" not in vars(cls):
+            # ``function_name`` is meant for calls, but it hyphenates the name of any class.
             kind: Any = cls
             cls.name = function_name(kind)
 

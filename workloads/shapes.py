@@ -82,6 +82,7 @@ def shape_of(declared: Any) -> Shape | None:
     """
     if declared is None or isinstance(declared, Shape):
         return declared
+    # This call only validates: it raises TypeError for a type that msgspec does not support.
     msgspec.inspect.type_info(declared)
 
     def fits(value: object) -> bool:
@@ -165,6 +166,7 @@ def intended_answer(
     if not is_valid_answer_count(call, 1):
         return unwrapped
     # A user's call may return any list, and so may any call once a list has been stored.
+    # ``UNREPORTED`` is itself a tuple, so ``Ok(UNREPORTED)`` only looks wrapped.
     if not isinstance(call, StockCall) or SentValue.OTHER in sent or unwrapped.values == UNREPORTED:
         return None
     # A read of a collection returns a list, but not one that holds nil or another list.

@@ -266,6 +266,7 @@ class Mix:
                 case Invoke():
                     return decision, Mix((*inners[:at], inner, *inners[at + 1 :]), next_state)
                 case Pending():
+                    # The old random state stays, so that the same generator is chosen again.
                     return decision, Mix((*inners[:at], inner, *inners[at + 1 :]), rng_state)
                 case Exhausted():
                     inners = inners[:at] + inners[at + 1 :]

@@ -126,6 +126,7 @@ class Cautious:
             and not decision.call.read_only
             and self.read is not None
         ):
+            # The successor ``inner`` is dropped, so the old one offers the same write again.
             after = replace(self, repeating=self.repeating | {decision.process})
             return Invoke(decision.process, self.read), after
         return decision, replace(self, inner=inner, workers=context.concurrency)

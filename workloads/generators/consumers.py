@@ -54,6 +54,7 @@ class Consumers:
         offsets = dict(self.offsets)
         match completion.call, completion.outcome:
             case _, Indeterminate():
+                # The process never calls again, and its successor begins at offset 0.
                 offsets.pop(process, None)
             # A poll answers (offset, element, offset, element ...); ``last`` is its last offset.
             case Txn(key=key, micro=(Poll(),)), Ok(values=((*_, int() as last, _),)):
@@ -128,7 +129,8 @@ class CommittingConsumers:
         rng_state = self.rng_state
         match decision:
             case Invoke(call=Txn(key=log, micro=(Poll(),)) as poll):
-                # It is never made, so it must not count as in flight.
+                # Another call replaces this poll. So ``inner`` is told at once that it has ended,
+                # or it would count as in flight for ever.
                 inner = inner.update(Completion(context.now, process, poll, Ok(())))
                 number, rng_state = next_random(rng_state)
                 decision = Invoke(process, self._consume(consumer, log, number))
@@ -154,6 +156,8 @@ class CommittingConsumers:
         in_use = [key.name for key in self.inner.pool.keys]
         number, turn = divmod(number, POLLS_PER_ASSIGNMENT)
         has_log_in_use = not consumer.positions.keys().isdisjoint(in_use)
+        # A new assignment comes once in ``POLLS_PER_ASSIGNMENT`` times, and whenever the pool has
+        # replaced all logs of this consumer.
         if turn != 0 and has_log_in_use:
             return Txn("", tuple(Poll(*position) for position in consumer.positions.items()))
 

@@ -137,6 +137,7 @@ class _AtEachNode:
 
     def next(self, context: Context) -> tuple[Decision, Generator]:
         workers = min(context.concurrency, context.nodes - context.first_node)
+        # The ``Reserve`` is the successor, so ``_AtEachNode`` itself is asked only once.
         return Reserve(((workers, EachWorker(self.original)),), Calls(())).next(context)
 
     def update(self, completion: Completion) -> Generator:  # noqa: ARG002  # Part of the protocol.

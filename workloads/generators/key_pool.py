@@ -58,7 +58,8 @@ class KeyPool(Struct, frozen=True):
         ``usual_uses_max`` is the workload's default for that. If ``uses_max`` is higher, no key is
         ever set aside.
         """
-        # Whoever asks for one key, or for keys that last longer, may have a system without others.
+        # A user who asks for a single key, or for keys that last longer than usual, may have a
+        # system that supports no other keys. So the pool must not bring in new ones early.
         can_set_aside = count > 1 and uses_max <= usual_uses_max
         keys = tuple(KeyState(f"k{number}") for number in range(count))
         return cls(keys, next_number=count, uses_max=uses_max, can_set_aside=can_set_aside)
@@ -79,6 +80,7 @@ class KeyPool(Struct, frozen=True):
         for at, key in enumerate(self.keys):
             if key.name in protected:
                 others = (other for other in pool.set_aside if other.name in protected)
+                # Completions do not reach a key that is set aside, so its count must start over.
                 set_aside = (*others, structs.replace(key, in_flight=0))
                 pool = structs.replace(pool.with_new_key(at), set_aside=set_aside)
         return pool

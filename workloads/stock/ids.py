@@ -30,6 +30,7 @@ from hearsay.workloads.shapes import Shape
 ID: Final = Shape(
     "id",
     "a number, a text or a list of several",
+    # A list of one element is taken for a client's mistake: ``Ok((5,))`` for ``Ok(5)``.
     lambda answer: not isinstance(answer, tuple) or len(answer) != 1,
 )
 

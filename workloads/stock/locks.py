@@ -122,7 +122,8 @@ class LockCalls:
         kept = [pending.release.key for pending in self.releases if pending.challenges > 0]
         turn, rest_of_turn = divmod(self.calls, CHALLENGE_INTERVAL)
         if idle and kept and self.is_served and rest_of_turn == 0:
-            # A lease that runs out during a pause may be renewed as soon as the pause ends.
+            # During a fault, the kept locks are tried in turn, because a lease that runs out during
+            # a pause may be renewed as soon as the pause ends. Otherwise the oldest is tried.
             key = kept[turn % len(kept) if context.has_fault else 0]
             return Invoke(idle[0], Acquire(key, idle[0])), after
 
@@ -135,6 +136,7 @@ class LockCalls:
     def update(self, completion: Completion) -> Generator:
         now, call, outcome = completion.time, completion.call, completion.outcome
         if isinstance(call, Release):
+            # After a release of unknown outcome the lock may still be held, so it is sent again.
             again = (PendingRelease(now, call),) if isinstance(outcome, Indeterminate) else ()
             return replace(self, releases=self.releases + again)
 
@@ -149,6 +151,7 @@ class LockCalls:
             challenges = CHALLENGES if self.is_keeper(completion.process) else 0
             releases.append(PendingRelease(Nanos(now + self.hold), release, challenges))
         elif isinstance(outcome, Indeterminate):
+            # The lock may have been acquired, so it must be released.
             releases.append(PendingRelease(now, release))
         acquire, is_served = self.acquire.update(completion), isinstance(outcome, Ok)
         return replace(self, acquire=acquire, releases=tuple(releases), is_served=is_served)

@@ -51,7 +51,8 @@ class Log(Workload):
     checkers = (LogChecker(),)
     answers = {Read: ENTRIES, Txn: {Append: None}}
     codec = LogCodec()
-    # Entries are numbers, too: only an empty log shows whether a client leaves out the count.
+    # An answer begins with the count of dropped entries. Entries are numbers, too, so only a read
+    # of the empty log shows whether a client leaves that count out.
     first_read = Read(LOG)
     acknowledged_min, observed_min, concurrency_min = 50, 5, 2
 

@@ -106,6 +106,7 @@ class Drain:
             return replace(self, keys=others, empty=())  # This queue is done.
 
         unknown = (*self.unknown, completion) if type(outcome) is Indeterminate else self.unknown
+        # The queue goes to the back, unless another worker has found it empty meanwhile.
         keys = (*others, key) if key in self.keys else others
         return replace(self, keys=keys, due=Nanos(completion.time + PAUSE_NS), unknown=unknown)
 

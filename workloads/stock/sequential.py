@@ -84,6 +84,7 @@ class SequentialCalls:
         """
         if not isinstance(completion.call, Write):
             return self
+        # A worker that is left out of this list gets a fresh group in ``next``.
         by_worker: list[tuple[int, GroupProgress]] = []
         for worker, progress in self.by_worker:
             if completion.call.key != _register(progress.group, progress.written):
