@@ -387,7 +387,7 @@ def written_value(call: Call) -> Value:
 def is_valid_answer_count(call: Call, count: int) -> bool:
     """Return whether ``count`` is a valid number of values for an ``Ok`` outcome of ``call``."""
     if type(call) is Txn:
-        return count == len([step for step in call.micro if type(step) in _STEPS_WITH_ANSWER])
+        return count == len([step for step in call.micro if type(step) in STEPS_WITH_ANSWER])
     counts = _ANSWER_COUNTS.get(type(call))
     return counts is None or count in counts
 
@@ -411,7 +411,7 @@ def answered_steps(call: Call, outcome: Outcome) -> Iterator[tuple[MicroOp, Valu
     if type(call) is Txn:
         answers = iter(outcome.values if type(outcome) is Ok else ())
         for step in call.micro:
-            yield step, next(answers, None) if type(step) in _STEPS_WITH_ANSWER else None
+            yield step, next(answers, None) if type(step) in STEPS_WITH_ANSWER else None
 
 
 def item_steps(call: Call, outcome: Outcome) -> Iterator[tuple[Call | MicroOp, Value]]:
@@ -429,7 +429,7 @@ def item_steps(call: Call, outcome: Outcome) -> Iterator[tuple[Call | MicroOp, V
 
 
 # What runs for every operation looks types up, since ``match`` is slow on structs.
-_STEPS_WITH_ANSWER: Final = frozenset({Read, Scan, Send, Poll, ListCommitted})
+STEPS_WITH_ANSWER: Final = frozenset({Read, Scan, Send, Poll, ListCommitted})
 _ANSWER_COUNTS: Final[Mapping[type[Call], tuple[int, ...]]] = {
     **dict.fromkeys((Read, CompareAndSet, Remove, Contains, GenerateId), (1,)),
     **dict.fromkeys((Write, Append, Add, Enqueue, Release, Transfer), (0,)),

@@ -15,10 +15,10 @@ from msgspec import Struct
 from msgspec.structs import replace
 
 from hearsay.histories.calls.call import (
+    STEPS_WITH_ANSWER,
     Call,
     Ok,
     Outcome,
-    Read,
     Scan,
     Transfer,
     Txn,
@@ -70,6 +70,6 @@ def without_prefix(call: Call, outcome: Outcome, prefix: str) -> Outcome:
         if type(step) is Scan:
             rows = ((key.removeprefix(prefix), value) for key, value in rows_of(answer))
             values.append(tuple(chain.from_iterable(rows)))
-        elif isinstance(step, Read):
+        elif type(step) in STEPS_WITH_ANSWER:
             values.append(answer)
     return replace(outcome, values=tuple(values))
