@@ -318,6 +318,7 @@ class GossipRaft(Tuning, Replicated, Reconfigurable, Simulated):
         # This method is also called before the run, when no client has connected yet.
         if self._awaits_huge_request and self._connections is not None:
             problem = await self.control.send_huge_request()
+            # Even a success is not settled yet: the next call checks that all nodes have the write.
             self._awaits_huge_request = problem is not None
             return Settling(reason=problem or "the largest write has not reached all nodes yet")
         return Settling(summary=describe_settled(statuses[names[0]]))

@@ -54,6 +54,7 @@ class GatewayClient:
                 return Failed("no connection to the gateway")
             self._has_answered = True
 
+        # Only a "mixed" read has a later request, whose answer replaces that of the first.
         first, *later = requests_of(call, self._node.workload, self._reads)
         try:
             outcome = await self._request(call, first)

@@ -92,6 +92,7 @@ def consistencies_of(reads: str) -> tuple[Consistency, ...]:
 
 def requests_of(call: Call, workload: str, reads: Iterable[Consistency]) -> tuple[Request, ...]:
     """Return the requests to send in turn; the first unanswered one, or the last, ends the call."""
+    # Only "mixed" has two consistencies.  A write is the same request for both, and is sent once.
     return tuple(dict.fromkeys(request_of(call, workload, consistency) for consistency in reads))
 
 
@@ -238,6 +239,7 @@ def _outcome_of_results(
 ) -> Outcome:
     refused = [result.reason for result in results if isinstance(result, core.Refused)]
     match call, results:
+        # The append to the guard key was refused, so the version is outdated (``_versioned_put``).
         case Put(), (core.Refused(reason=reason),) if reason.endswith(NOT_A_LIST):
             return Ok(False)
         case Put(), (core.Executed(values=()),):

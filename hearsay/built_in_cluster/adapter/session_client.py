@@ -59,6 +59,7 @@ class SessionClient:
         if self._gateway is not None and self._gateway.has_route(call):
             self.asked = ""
             return await self._gateway.call(call)
+        # Only a "mixed" read has a later request, whose answer replaces that of the first.
         first, *later = requests_of(call, self._workload, self._reads)
         result = await self._session.call(first)
         while later and isinstance(result, CallAnswered):

@@ -209,6 +209,7 @@ class NodeDiagnoser:
         if not self._run.events(node, Booted, at_ns, at_ns):
             return ""
         lost = describe_latest_fault(self._faults, Effect.LOSES_DATA, node, at_ns)
+        # A last index of 0 means that the node has come back with an empty log.
         if lost and not self._run.last_entry(node, at_ns)[0]:
             return (
                 f"a fault destroyed data of {node} ({lost}). A correct node notices that,"

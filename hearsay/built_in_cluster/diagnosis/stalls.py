@@ -130,6 +130,7 @@ def _votes(
     }
     for node in run.traces:
         for sent_vote in run.events(node, VoteSent, 0, FOREVER):
+            # A vote in any other election goes into a set that is thrown away.
             votes.get((sent_vote.term, sent_vote.candidate), set()).add(node)
     return votes
 
@@ -176,6 +177,7 @@ def _describe_catching_up(
         leadership.since_ns,
         *(last_change_ns(run.timeline.logs[node], until_ns) for node in followers),
     )
+    # The first boot is the start of the run, and no restart.
     boots = run.events(leader, Booted, 0, leadership.since_ns)[1:]
     restart = f" restarted at {format_seconds(boots[-1].at)} and" if boots else ""
     return Diagnosis(

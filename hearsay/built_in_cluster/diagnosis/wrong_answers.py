@@ -131,6 +131,7 @@ class TraceDiagnoser:
             return NO_DIAGNOSIS
         if (found := self._diagnose_double_apply(anomaly, entries, describer)) is not NO_DIAGNOSIS:
             return found
+        # This is the newest entry that was acknowledged before the culprit began.
         before = next((entry for entry in entries if precedes(entry.op, culprit)), None)
         return self._diagnose_answer(
             culprit, before, describer, self._describe_retry(anomaly, ops, describer)

@@ -254,6 +254,7 @@ class _Tracer:
         step.targets = [target for target, body in sends if self._is_new(body)]
 
     def _is_new(self, result: object) -> bool:
+        """Remember ``result``, and return whether this object is seen for the first time."""
         is_new = id(result) not in self._seen
         self._seen[id(result)] = result
         return is_new

@@ -195,6 +195,7 @@ def simulate(
         seed = options.branches[at_ns]
         streams.reseed(seed)
         cluster.reseed()
+        # ``hearsay bisect`` sets ``faults_until_ns``, so that no fault begins after that branch.
         driver.reseed(derive_rng(seed, "workload"), new_faults=at_ns != options.faults_until_ns)
 
     for at_ns in options.branches:

@@ -436,6 +436,7 @@ def _extend_for_min_calls(plan: SimulatedPlan, draft: PlanDraft) -> SimulatedPla
     lost_ns = 2 * longest_ns + draft.options.operation_timeout_ms * MS // 2
 
     options, steps = plan.options, plan.schedule.steps
+    # The last step of a schedule is the healing, and no fault.
     gaps_ns = _fault_free_gaps_ns(steps[:-1], int(options.time_s * SECOND))
     is_blocking = draft.concurrent_faults > 1 and any(
         isinstance(step.fault, MembershipFault) for step in steps

@@ -277,6 +277,7 @@ def _seeds_needed(regression: Regression, is_out_of_time: Callable[[], bool]) ->
     The result is ``SEEDS_MAX`` if no trial failed.
     """
     outcomes: list[bool] = []
+    # The first variation is skipped, because it is the plan itself, which is known to fail.
     for plan in islice(variations(regression.plan, regression.election), 1, 1 + TRIALS_MAX):
         if sum(outcomes) == FAILURES_WANTED or is_out_of_time():
             break

@@ -219,6 +219,7 @@ class Shrinker:
         return simulated
 
     def _simulate(self, plan: SimulatedPlan) -> SimulationResult:
+        """Simulate ``plan``.  If it fails the wanted audit, later trials end soon after that."""
         if self.failure.checker != AUDITS:
             return simulate(plan)
         simulated = simulate(plan, audit_until_ns=self._audit_until_ns)

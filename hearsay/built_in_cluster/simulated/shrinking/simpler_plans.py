@@ -81,6 +81,7 @@ def scripted_variants(
     for settle_max in (SHORT_SETTLE_NS, plan.simulation.settle_max_ns):
         for chosen, final_reads in ((main, False), (calls, False), (main, True)):
             script = Script(calls=chosen, final_reads=final_reads, settle_max_ns=settle_max)
+            # ``calls`` includes the final reads, so the main phase must last until they are made.
             longer = max(end_ns, last + MS) if chosen is calls else end_ns
             options = replace(plan.options, time_s=longer / 1e9)
             yield dataclasses.replace(plan, options=options, script=script)
