@@ -86,6 +86,7 @@ class Galera(mariadb.MariaDB):
         server, state = self.server_argv(node), grastate_path(node)
         if not node.starts:
             if node.name == "n0" and not node.wipes:
+                # The first node founds the cluster, unless a fault has wiped it later in the run.
                 self.install(node)
                 return [*server, "--wsrep-new-cluster"]
             node.run("mkdir", state.parent)  # The others get their data from a donor.

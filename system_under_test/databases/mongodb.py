@@ -45,7 +45,8 @@ from hearsay import (
     in_steps,
 )
 
-# Even a deposed primary confirms a write that changes nothing.
+# Even a deposed primary confirms a write that changes nothing.  So this makes every write change
+# its document.
 BUMP_VERSION = {"$inc": {"version": 1}}
 OPLOG_WINDOW_S = 10
 """Each poll reads the entries of this many seconds from the end of the oplog."""
@@ -76,6 +77,7 @@ class Client:
                 case _:
                     return in_steps(call, self.step)
         finally:
+            # Hearsay reads `asked` after each call, to learn which node has got it.
             # `mongo.primary` would wait for a primary, and raise if none comes.
             servers = self.mongo.topology_description.server_descriptions()
             for (host, port), server in servers.items():
@@ -186,7 +188,8 @@ class MongoDB(Replicated, Reconfigurable):
             while True:
                 state = mongo.admin.command("replSetGetStatus")
                 yield Status(
-                    term=state["term"] if state["term"] > 0 else None,  # It is not loaded yet.
+                    # A node reports no positive term until it has loaded its term.
+                    term=state["term"] if state["term"] > 0 else None,
                     role="primary" if state["myState"] == 1 else "secondary",
                     commit_index=oplog_index(state["optimes"]["lastCommittedOpTime"]["ts"]),
                 )

@@ -55,6 +55,7 @@ class Client:
             case Add(key, value) | Append(key, value) | Write(key, value):
                 await self.publish(key, value)
                 return Ok()
+            # A set or a list consists of all messages of its key, and a register of the last one.
             case Read(key) if self.workload != "register":
                 return Ok(tuple((await self.consume(key)).values()))
             case Read(key):
@@ -89,11 +90,12 @@ class Client:
             while True:
                 message = await consumer.next_msg(timeout=30)
                 sequence, delivered = message.metadata.sequence, delivered + 1
-                if sequence.consumer != delivered:  # Deliveries are not repeated.
+                # The consumer numbers its deliveries, and never repeats one that got lost.
+                if sequence.consumer != delivered:
                     raise ConnectionError("a delivery was dropped")
                 if sequence.stream >= marker.seq:
                     return values
-                if message.data:
+                if message.data:  # Otherwise it is the marker of another read.
                     values[sequence.stream] = json.loads(message.data)
         finally:
             with suppress(nats.errors.Error):

@@ -80,6 +80,7 @@ class Client:
         steps = call.micro if isinstance(call, Txn) else (call,)
         only_reads = all(isinstance(step, Read | Scan) for step in steps)
         self.connection = self.reader if only_reads else self.writer
+        # Hearsay reads `asked` after each call, to learn which node has got it.
         self.asked = self.primary if self.connection is self.writer else self.node_name
         with self.connection.transaction():
             return in_steps(call, self.step)
@@ -154,6 +155,8 @@ class Postgres(Replicated):
     def command(self, node: Node) -> list[str]:
         server = find_program("postgres", package="postgresql")
         data = node.directory / "data"
+        # At the beginning, `install` makes the data of all nodes.  A replica needs a copy of its
+        # own only after a fault has wiped its disk.
         if not node.starts and node.name == "n0":
             self.install(node)
         elif not node.starts and node.wipes:

@@ -75,6 +75,7 @@ class Client:
                     transaction.sadd(key, element)
                 case _:
                     raise NotImplementedError(step)
+        # The first answer is that to the write of "asked".
         answers = zip(steps, transaction.execute()[1:], strict=True)
         return Ok(*(parse_ints(answer) for step, answer in answers if isinstance(step, Read)))
 

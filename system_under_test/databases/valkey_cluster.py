@@ -219,6 +219,8 @@ class Cluster(Replicated):
                 raise RuntimeError(f"the shard of {node.name} has no keys")
             busiest = min(keys, key=lambda key: source.object("idletime", key))
             slot = source.execute_command("CLUSTER KEYSLOT", busiest)
+        # The target is the previous primary in the list, or the last one if the source is the
+        # first.
         return migrate(slot, source_host, hosts[hosts.index(source_host) - 1])
 
 

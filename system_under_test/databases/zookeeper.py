@@ -92,7 +92,7 @@ class Client:
         return json.loads(data), stat.version
 
     def write(self, key: str, value: object, version: int | None) -> None:
-        """Write if the znode still has this version; -1 matches any."""
+        """Write if the znode still has this version; -1 matches any, and `None` creates it."""
         if version is None:
             self.zk.create(key, json.dumps(value).encode())
         else:
