@@ -72,6 +72,8 @@ class TraceRecorder:
             written = 0
         if written == len(lines):
             return
+        # A short write means that the disk is full.  If nothing was written, space is freed
+        # already.
         if written and not self._free_space():
             raise StorageError(
                 f"{self._path}: the disk had room for only {written} of {len(lines)} bytes"

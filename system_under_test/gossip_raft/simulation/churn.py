@@ -86,6 +86,7 @@ class Churn:
     def _choose(self, leader: Status) -> AdminRequest | None:
         rng, members = self._rng, leader.membership.members
         if self._scheduler.now >= self._options.until_ns:
+            # The churn is over, so remove the spare learner, or add a node that is missing.
             changing = sorted(set(members).symmetric_difference(self._nodes))
         elif rng.random() < TRANSFER_SHARE:
             return TransferLeadership(rng.choice((None, *members)))

@@ -219,7 +219,7 @@ class MemoryFiles:
         self.opened(fd).file.reserved_bytes = offset + size_bytes
 
     def close(self, fd: int) -> None:
-        self.opened(fd)
+        self.opened(fd)  # This raises EBADF if it is not open.
         del self._open[fd]
 
     def replace(self, source: Path, target: Path) -> None:

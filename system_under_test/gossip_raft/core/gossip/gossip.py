@@ -60,7 +60,10 @@ class Gossip:
         self._digests: dict[NodeId, Digest] = {}
         """Maps each node to the version of its record that we hold, and its heartbeat count."""
         self.update_count = 0
-        """A change counter: it grows when a peer's record or round-trip time is updated."""
+        """A change counter: it grows when a peer's record or round-trip time is updated.
+
+        ``Puller`` uses it to tell whether it must compare its sources again.
+        """
         self._counter = self._beat = 0
         """The counter of our own record, and the number of batches of messages that we sent."""
         self._own_fields: tuple[object, ...] = ()
@@ -371,6 +374,7 @@ class Gossip:
     def pulls_from_us(self, peer: NodeId) -> bool:
         """Return whether ``peer`` pulls from us, directly or through others, as far as known."""
         node: NodeId | None = peer
+        # A chain without a cycle has at most one hop for each record.
         for _ in self.records:
             record = None if node is None else self.records.get(node)
             if record is None:

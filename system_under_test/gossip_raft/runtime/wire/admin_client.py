@@ -71,6 +71,7 @@ class AdminClient:
                     assert isinstance(answer, NotLeader | None), answer
                     if answer is None:
                         return Lost(f"{leader} did not answer")
+                    # The node no longer leads, and has done nothing, so look for the leader again.
                     was_sent = False
         except TimeoutError as error:
             if was_sent:

@@ -138,6 +138,7 @@ class ClientAuditor:
                 # Without a session it was never sent, so the client or the gateway refused it.
                 if write.session is None and write.has_time and not write.is_overload:
                     raise Broken(Audit.REFUSALS, f"refused a write for an untrue reason: {reason}")
+            # The outcome is unknown, so no later write may use this session's client.
             case _:
                 if write.session is not None:
                     self._retired.add(write.session.client)

@@ -139,6 +139,7 @@ class DurabilityAudit:
                 )
 
     def on_leave(self) -> None:
+        # During a write, ``on_disk`` has both the old and the new state.
         is_writing = len(self._auditor.on_disk[self._config.id]) > 1
         if is_writing:
             raise Broken(Audit.DURABLE_BEFORE_SENT, "sent a message before its write had ended")
@@ -147,6 +148,7 @@ class DurabilityAudit:
         """Audit that a restart would succeed after a rename to ``name``, or after its removal."""
         situation = (name.translate(_WITHOUT_DIGITS), self._writes[1], self._disk_state())
         if not self._disk.is_damaged and self._auditor.is_due(situation):
+            # In the first trial, this change alone survives of all that are not synced.
             last = self._files.directory.unsynced[-1]
             when = (
                 f"{'renamed a file to' if last.new else 'removed'} {name}, and after a power loss"
@@ -224,6 +226,7 @@ class DurabilityAudit:
             expected["state"] = auditor.states[written.snapshot.position.index]
             found["state"] = restarted.machine.contents
         expected["incarnation"] = running.state.incarnation + 1
+        # These two words only make the comparison below fail, with a readable message.
         if not auditor.is_committed(restarted.state.commit_point):
             expected["commit point"], found["commit point"] = "committed", "not committed"
         if found != expected:

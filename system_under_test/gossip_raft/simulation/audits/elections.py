@@ -53,6 +53,7 @@ class ElectionAudit(NodeAudit):
 
         # Note a promise to the leader, or a vote for this node in the round that is running.
         if type(body) is Heartbeat:
+            # The first gossip record of a message is the sender's own.
             is_from_leader = message.gossip[0].leader == message.source
             if is_from_leader and message.term == state.term:
                 self._promised_at = self._postponed_at = state.now
@@ -77,6 +78,7 @@ class ElectionAudit(NodeAudit):
     def on_send(self, target: str, request: RequestId, body: Body) -> None:
         if type(body) is Vote and body.granted:
             self._check_vote(target, body)
+        # All voters get the same request object, so another object begins a new round.
         elif type(body) is RequestVote and (self._round is None or self._round[0] is not body):
             self._check_campaign(body)
             self._round, self._supporters = (body, request), set()

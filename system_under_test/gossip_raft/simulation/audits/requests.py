@@ -155,6 +155,7 @@ class RequestAudit(NodeAudit):
         is_current = self._waiting[writes[-1]].message is self.view.message
         if is_current:
             return self._waiting.pop(writes[-1])
+        # Otherwise take the copy that would expire first.
         return self._waiting.pop(min(writes, key=lambda key: self._waiting[key].deadline_ns))
 
     def _check_answer(self, waiting: _Request, answer: Body) -> None:
