@@ -70,6 +70,7 @@ class MaelstromNetwork:
                 return [index - 1, index + 1]
             case "tree" | "tree2" | "tree3" | "tree4":
                 width = int(self.topology.removeprefix("tree") or 2)
+                # The parent comes first (-1 for the root), and then the children.
                 return [(index - 1) // width, *range(index * width + 1, (index + 1) * width + 1)]
             case "total":
                 return [other for other in range(count) if other != index]

@@ -82,6 +82,7 @@ class ProgramClient:
             program, self._has_started_program = self._pool.take(self._spec, self._spawn)
             self._program = program
             await program.wait_until_available()
+            # Hearsay has stopped a program that took too long, so take or start another.
             if program.was_stopped:
                 continue
             if not program.is_ready:
