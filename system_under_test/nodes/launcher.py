@@ -92,6 +92,7 @@ def _run_program(options: argparse.Namespace) -> int:
 
     program_pid = os.fork()
     if program_pid == 0:
+        # This never returns.  If it raises, ``main`` reports that in the child, which then exits.
         _exec_program(options, launcher_pid)
     try:
         for pipe in options.pipes:  # They must end with the program.
@@ -123,6 +124,7 @@ class _Sandbox:
     def program_status(self, status: int) -> int:
         """Translate bubblewrap's exit status; raise ``OSError`` if the program never began."""
         os.close(self._writer)
+        # bubblewrap exits with 1 if it fails, and reports an exit code only if the program ran.
         if status == 1 and "exit-code" not in self._reports.read():
             raise OSError("the image's program did not start")
         signum = status - SIGNAL_EXIT_BASE

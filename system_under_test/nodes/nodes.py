@@ -531,6 +531,7 @@ class Nodes:
         await _cancel_start(member)
         self._polling.end(node)
         timeout_s = self.guarded.system.stop_timeout_s
+        # The status is ``None`` if the process was not running, which counts as a clean end.
         status = await member.process.terminate(timeout_s) or 0
         member.transition("end")
         await self._wait_for_port_closed(node)
@@ -787,6 +788,7 @@ class Nodes:
     async def _spawn(self, member: _Member, process: ChildProcess, node: Node) -> None:
         name = NodeId(node.name)
         await self._notify_stopped(name)
+        # ``_prepare`` has already asked for the command of the first start.
         command, member.first_command = member.first_command, None
         command = command or await self._command(node)
 
@@ -888,7 +890,10 @@ class Nodes:
         )
 
     def describe_write_to_image(self, node: NodeId) -> str:
-        """Say if ``node`` has just failed to write into its image, which Docker allows; or ""."""
+        """Say if ``node`` has just failed to write into its image; or "".
+
+        Docker allows such writes, but here an image is read-only.
+        """
         member = self._members[node]
         lines = self.last_log_lines(node) if member.is_in_image else ()
         if _read_only_errors(lines) <= member.harmless_errors:
@@ -936,7 +941,11 @@ async def _cancel_start(member: _Member) -> None:
 
 
 def _report_error(start: asyncio.Task[None]) -> None:
-    """Let the error of a start that nobody waits for end the run, unless the journal has it."""
+    """Let the error of a start that nobody waits for end the run, unless the journal has it.
+
+    ``result`` raises the error into the event loop's handler.  ``_fail_start`` has already reported
+    a ``ProcessFailed``.
+    """
     if not start.cancelled():
         with suppress(ProcessFailed):
             start.result()

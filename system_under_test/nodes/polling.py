@@ -167,6 +167,7 @@ class Poller:
         """
         terms = {}
         for incarnation in self._active():
+            # An event in ``waiters`` makes the poll loop ask now.  Nobody waits for this one.
             if incarnation.waiters.empty():
                 incarnation.waiters.put_nowait(asyncio.Event())
             if incarnation.status is not None and incarnation.status.role == LEADER:
@@ -260,6 +261,7 @@ class Poller:
 
     async def _poll_once(self, incarnation: _Incarnation) -> None:
         await self._poll_status(incarnation)
+        # Each reading of the log has a status right before it and one right after it.
         if "log" in self._methods and self._now() >= incarnation.log_due_ns:
             await self._poll_log(incarnation)
             await self._poll_status(incarnation)
@@ -402,6 +404,7 @@ class Poller:
         node = member.node.name
         poll_task = self._tasks.get(node)
         try:
+            # Go on with the generator that ``status`` has returned earlier, if there is one.
             answer = self._generators.pop(node, None) if name == "status" else None
             if answer is None:
                 answer = await self._guarded.run(self._guarded.method(name), member.node)
@@ -447,7 +450,7 @@ class Poller:
         task.add_done_callback(self._closing.discard)
 
     def _record_no_answer(self, name: str, reason: str) -> None:
-        if name in self._no_answer_reasons:
+        if name in self._no_answer_reasons:  # A method's first answer removes it for good.
             self._no_answer_reasons[name] = reason
 
 

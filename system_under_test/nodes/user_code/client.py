@@ -141,6 +141,7 @@ class GuardedClient(OperationClient):
         The caller must abandon a call that takes too long.
         """
         self._function = function_of(call)
+        # ``_connect_and_send`` learns how connecting has ended, and then calls this method again.
         if self._client is None or self._start_job is None or self._connecting is not None:
             self._is_call_sent = False
             self._in_flight = spawn(self._connect_and_send(call, done))

@@ -70,6 +70,7 @@ def _checked(call: Call) -> Call:
     call = freeze_call(call)
     kind = type(call)
     is_declared = hasattr(kind, "read_only") or "read_only" in fields_of(call)
+    # Stock calls are structs.  A user's call is not, and must declare ``read_only`` itself.
     if not (isinstance(call, Struct) or (is_declared and type(call.read_only) is bool)):
         raise UnsupportedValue(
             f"the class {kind.__name__} must say whether such a call only reads: add the line"

@@ -296,6 +296,7 @@ class GuardedSystem:
             answer = await self._query(self.system.ready, node)
         except _Unreachable as error:
             return str(error)
+        # A method that returns nothing has succeeded; any other false value means not ready.
         return None if answer is None or answer else f"ready() returned {answer!r}"
 
     async def leader(self, nodes: Sequence[Node]) -> str | None:
@@ -346,6 +347,7 @@ class GuardedSystem:
         if overrides(self.system, "sources"):
             with suppress(UserCodeFailed):
                 found = await self._query_typed(self.method("sources"), dict[str, str], nodes)
+                # Instead of a dict, the result may be the text of an error of the user's driver.
                 return found if isinstance(found, dict) else {}
         return {}
 
