@@ -63,6 +63,7 @@ class AssertionFiles:
 
     def new_violations(self) -> list[tuple[NodeId, Assertion]]:
         """Return the violations since the last call; raise ``EnvironmentFailure`` if that fails."""
+        # A released file is read one last time now, and skipped from the next call on.
         idle, self._idle = self._idle, self._released.copy()
         violations = []
         for path, (node, program, follower) in self._files.copy().items():

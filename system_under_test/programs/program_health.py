@@ -45,7 +45,9 @@ class ProgramHealth:
         self._is_shared = is_shared
         self._has_served = False
         self._failing_since_ns: int = started_ns
+        """Since when it has been unready, or without a success; ``FOREVER`` while it works."""
         self._overdue_since_ns: int = FOREVER
+        """When a call timed out that it has not answered since; ``FOREVER`` if there is none."""
         self._unknown_in_a_row = 0
 
     def record_ready(self) -> None:

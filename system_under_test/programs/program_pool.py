@@ -253,6 +253,7 @@ class ProgramPool:
         for program in self._programs:
             if program.error is not None:
                 raise program.error
+        # Remember the answers of the programs that are dropped below.
         self._had_answer = self.has_answer
         self._programs = [program for program in self._programs if not program.reader.done()]
 

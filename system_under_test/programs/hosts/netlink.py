@@ -119,6 +119,7 @@ def _rule(table: int, *, priority: int) -> bytes:
 
 
 def _ifinfomsg(name: str, flags: int) -> bytes:
+    # The second field is the mask of the flags to change, so all others stay as they are.
     return struct.pack("=8xII", flags, flags) + _attribute(_IFLA_IFNAME, name.encode() + b"\0")
 
 

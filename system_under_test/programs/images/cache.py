@@ -105,7 +105,10 @@ def _references(source: str, directory: Path) -> tuple[tuple[str, ...], int]:
 
 @cache  # A campaign loads its images for every run that it plans.
 def _inspect(references: tuple[str, ...], _changed_ns: int) -> tuple[str, bytes]:
-    """Return the first of ``references`` that works, and its configuration as JSON."""
+    """Return the first of ``references`` that works, and its configuration as JSON.
+
+    ``_changed_ns`` is only part of the cache's key, so that a changed file is inspected again.
+    """
     errors = []
     for reference in references:
         try:

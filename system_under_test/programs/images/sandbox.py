@@ -86,6 +86,7 @@ def host_command(
         # Writes elsewhere would escape disk faults, and outlast the run.
         is_writable = source.resolve().is_relative_to(directory.parent.resolve())
         mounts[target] = ("--bind" if is_writable else "--ro-bind", source)
+    # An empty file system holds the mount points of the node's directory and the files beside it.
     mounts[parent] = ("--tmpfs",)
     with wrap_os_errors(directory):
         for file in files:

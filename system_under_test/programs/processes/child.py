@@ -56,7 +56,10 @@ class UnexpectedExit:
 
     @property
     def is_crash(self) -> bool:
-        """Return whether not even SIGTERM would explain this end; many exit codes follow that."""
+        """Return whether the process aborted, panicked, or was stopped by the processor.
+
+        An exit code alone is no crash, because programs answer SIGTERM with all kinds of codes.
+        """
         signum = -self.status if self.status < 0 else self.status - SIGNAL_EXIT_BASE
         has_panicked = self.status > 0 and any(map(_PANIC.search, self.last_log_lines))
         return signum in (signal.SIGABRT, *CPU_FAULTS) or has_panicked
@@ -127,6 +130,7 @@ class ChildProcess:
         self._expects_exit = False
         self._kill_reason = ""
         self._has_paused = False
+        """True if the process was paused during the present wait for its next line."""
         self._stopped: tuple[tree.TreeProcess, ...] = ()
         """The paused processes: this one and its descendants."""
 
@@ -239,6 +243,7 @@ class ChildProcess:
         if self.running and self._has_reported.is_set():
             tree.stop_root(self._pid)
             await asyncio.to_thread(tree.kill, self._pid)
+        # It has printed nothing yet, so it must not be stopped first; see ``_has_reported``.
         elif self.running:
             await asyncio.to_thread(tree.kill_all, tree.list_tree(self._pid))
         await self.wait()
@@ -323,6 +328,7 @@ class ChildProcess:
         if self._wait_until_ready is None or not has_named_child:
             return await process.stdout.readline()
         line = await wait_first(process.stdout.readline(), self._wait_until_ready())
+        # If ``_wait_until_ready`` has returned first, make up the line that says so.
         return line if isinstance(line, bytes) else b'{"ready": true}'
 
     async def _watch_exit(self, process: asyncio.subprocess.Process) -> None:

@@ -40,6 +40,7 @@ def measuring(
     if not paths:
         yield
         return
+    # With ``only_children``, ``own_lines`` is the type ``list``, whose call returns no lines.
     tracing = nullcontext(list[Line]) if only_children else _tracing(paths)
     with TemporaryDirectory(ignore_cleanup_errors=True) as folder, tracing as own_lines:
         Path(folder, _FILES).write_bytes(json.dumps(paths).encode())

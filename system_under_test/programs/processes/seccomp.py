@@ -20,6 +20,7 @@ KILLABLE: Final = b"killable"
 """Sent with the listener if only a fatal signal interrupts a call that the supervisor holds."""
 _INTERRUPTIBLE: Final = b"interruptible"
 FINAL_CALL: Final = 1 << 30
+"""An operation that ``seccomp`` does not have; ``send_final_call`` asks for it."""
 
 _PR_SET_NO_NEW_PRIVS: Final = 38
 _SECCOMP_SET_MODE_FILTER: Final = 1
@@ -59,7 +60,8 @@ def send_final_call() -> None:
     The kernel numbers the trapped calls, and silently drops one that a signal interrupts in the
     queue.  The supervisor notices that only by a gap before the next call, so this supplies one.
     """
-    with contextlib.suppress(OSError):  # There is no such operation.
+    # An error is expected, because ``FINAL_CALL`` is no real operation.
+    with contextlib.suppress(OSError):
         call_libc("syscall", native_architecture().numbers["seccomp"], FINAL_CALL, 0, 0)
 
 
