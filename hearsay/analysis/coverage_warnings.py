@@ -72,6 +72,7 @@ def coverage_warnings(
     Only the main phase counts.  A simulated run gets only the last kind.  Cost: O(calls * faults).
     """
     notes = [event for event in without_calls(events) if isinstance(event, Note)]
+    # The journal has one such note at the start of the main phase, and one at its end.
     marks = [note.time for note in notes if note.topic == "main-phase"]
     skipped = WarningKind.SKIPPED_FAULT.of(_skipped_faults(events))
     if len(marks) < 2:  # A simulated run does not mark its main phase.
@@ -136,7 +137,8 @@ def _fault_free_spans(options: RunOptions, events: Sequence[Event], main: _Span)
     """Yield the parts of the ``main`` phase in which no fault affected the clients."""
     timeout_ns = options.operation_timeout_ms * SECOND // 1000
     for since_ns, until_ns in UndisturbedPeriods(events).periods:
-        # A call that a fault has hit may keep its client busy for one time-out more.
+        # A call that a fault has hit may keep its client busy for one time-out more. The period
+        # that begins at 0 follows no fault.
         start_ns = since_ns + timeout_ns if since_ns else 0
         span = _Span(max(start_ns, main.start_ns), min(until_ns, main.end_ns))
         if span.start_ns < span.end_ns:

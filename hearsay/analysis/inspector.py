@@ -96,6 +96,7 @@ class Inspector:
         by_faults = diagnose_by_faults(self.history, anomaly, self._node_states.describe)
         lost = lost_addition(self.history, anomaly)
         path = RunDirectory(self.directory).messages
+        # A diagnosis by messages needs all of them, and later ones are missing from a full file.
         if lost and read_counts(path) and path.stat().st_size < FILE_BYTES_MAX:
             return diagnose_by_messages(self.history, lost, read_messages(path), by_faults)
         return by_faults

@@ -175,7 +175,7 @@ def _first_times(traces: Mapping[str, Sequence[PartialEvent]]) -> dict[str, floa
     return {
         node: step.at
         for node, steps in traces.items()
-        for step in reversed(steps)
+        for step in reversed(steps)  # The first event comes last, and so overwrites the others.
         if step.at is not None
     }
 

@@ -55,6 +55,7 @@ def changed_state(workload: Workload, before: Mapping[str, str]) -> dict[str, st
             # the very values that this one sets.
             changed[name] = text
         elif text != before.get(name) and workload.checkers:
+            # A digest cannot restore the value.  It only lets a later check notice that it differs.
             changed[name] = text
     return changed
 

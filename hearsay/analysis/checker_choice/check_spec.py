@@ -194,12 +194,14 @@ def check_spec_of(requested: CheckOptions, opened: JournalHeader | None = None) 
             f"{requested.transaction_flags[0]} needs a workload of transactions, not a model"
         )
 
-    # Some names belong to both a model and a workload.
+    # Some names, such as "set", belong to both a model and a workload. Such a name means the
+    # workload if it came from --workload or from the journal.
     may_be_model = requested.workload is None and (
         requested.model is not None or not journal_workload
     )
     if may_be_model and (is_code or name in MODELS) and not requested.transaction_flags:
         spec = replace(_spec_for_model(name, requested), is_default=requested.model is None)
+        # ``_spec_for_model`` has already taken a semaphore's --initial for its number of permits.
         return spec if name == SEMAPHORE else _apply_initial(requested, spec)
     return _apply_initial(requested, _spec_for_workload(name, requested, opened))
 

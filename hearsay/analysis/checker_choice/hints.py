@@ -199,6 +199,7 @@ def initial_state_hint(history: History, evidence: Iterable[Op], *, in_real_time
     )
     unknown = "--initial unknown to accept whatever was read first."
     seen = infer_initial_values(history)
+    # Suggest a single initial value only if this key has one, and all other keys agree with it.
     if key not in seen or len(set(map(value_key, seen.values()))) > 1:
         # One value for all keys would turn the first reads of the others into violations.
         return f"{message} If the keys did not begin empty, add {unknown}"

@@ -104,6 +104,7 @@ def add_diagnoses(
     if not unwritten:
         return replace(verdict, anomalies=diagnosed)
 
+    # Some read has returned a value that nobody wrote, so other answers may be garbled, too.
     # A value that was there before the run, or the reply to another client's call, can pass for an
     # old value of this key.  The count of lost writes would then be fiction.
     has_loss = any(anomaly.severity is Severity.LOSS for anomaly in diagnosed)
@@ -176,7 +177,8 @@ def diagnose_by_messages(
             description += f". It was stopped in between ({stop})"
         return Diagnosis(description, (node,))
 
-    # The rest of a long message may have had the element, and a late one may have brought it.
+    # The messages prove nothing if one was recorded only in part, since the rest may have had the
+    # element. Nor do they if one with the element arrived after the read had begun.
     if any(message.arrived and (message.is_truncated or message in sent) for message in received):
         return by_faults
     if not sent:
@@ -212,6 +214,7 @@ def _apply_diagnosis(diagnosis: Diagnosis, anomaly: Anomaly, *, is_leading: bool
     description, nodes, at_ns, rule, hint, candidates = diagnosis
     description = join_sentences(anomaly.diagnosis, description)
     anomaly = replace(anomaly, diagnosis=description, candidates=tuple(candidates))
+    # An anomaly that cites operations keeps its own nodes. For the others, see ``add_diagnoses``.
     if anomaly.evidence:
         nodes = anomaly.nodes or nodes
     elif not is_leading:

@@ -26,7 +26,10 @@ from hearsay.histories.history import FaultWindow, History
 from hearsay.histories.text.formatting import format_seconds, join_sentences
 
 _SUDDEN: Final = frozenset({"unexpected death", "log alarm", "failed assertion"})
-"""The kinds of anomalies that show when they happen.  Logs may have diverged long before a poll."""
+"""The kinds of anomalies that show at once, so that the faults of that moment are the suspects.
+
+Any earlier fault may have caused another kind: logs may diverge long before a poll shows it.
+"""
 
 
 def explain_node_anomaly(history: History, anomaly: Anomaly) -> Explanation:

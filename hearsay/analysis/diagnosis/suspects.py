@@ -218,6 +218,7 @@ def _interval_of_unseen_tail(
 ) -> _Interval:
     """Return the time around the moment from which no write got through any more."""
     first = miss.unseen_tail[0]
+    # ``before`` and ``after`` each hold one fault at most: the nearest on that side.
     before = [fault for fault in faults if fault.began <= first.completed][-1:]
     # A worker that is stuck from 5.0 s on never does the jobs that have waited since 4.5 s either.
     after = [fault for fault in faults if fault.began > first.completed][:1]
@@ -370,7 +371,9 @@ class _Pair:
             has_failed = fault.began < self.earlier.completed and fault.kind != "disk:slow"
             return _Suspect(fault, node, "had a failing disk") if has_failed else None
 
-        # A client may get its answer just after the node has been stopped.
+        # A client may get its answer just after the node has been stopped, so a stop counts unless
+        # it was confirmed before the call began. Even then, a fault that only may end the process
+        # can have done so later.
         was_active = fault.confirmed < self.earlier.invoked
         if effects & (Effect.MAY_END_PROCESS if was_active else _STOPS):
             return _Suspect(fault, node, _describe_stop(fault))
