@@ -362,6 +362,7 @@ def _with_system(run: RunDirectory, system: str | None, requested: CheckOptions)
     from hearsay.planning.system_file import code_overrides
     from hearsay.store.project import resolve_for_looking
 
+    # A model or workload that the user names replaces the run's own, which is then never loaded.
     unused = {"workload_place": None} if requested.model or requested.workload else {}
     return resolve_for_looking(run, {**code_overrides(system, run), **unused})
 
@@ -587,6 +588,7 @@ def _check_history(
         parsed = replace(parsed, notes=(*parsed.notes, unit_note("ns")))
 
     history = spec.add_initial_state(parsed.history)
+    # A journal that still lies in its run's folder has the file of messages beside it.
     is_in_run = spec.is_run and Path(path).name == "journal.jsonl"
     checkers = (
         replace(checker, timed=parsed.timed) if isinstance(checker, WeakerChecker) else checker
