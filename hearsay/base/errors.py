@@ -42,7 +42,7 @@ class ReportError(HearsayError):
 
 
 class TrialCrashed(Exception):
-    """A trial of what this machine allows has failed, and not because the machine refused.
+    """A test of whether this machine allows some feature has crashed, instead of giving an answer.
 
     This is no ``HearsayError``, so that it is reported as our bug, with its traceback.
     """

@@ -63,7 +63,9 @@ def jit(function: Callable[_Args, _Result]) -> Callable[_Args, _Result]:
             return cast("_Result", compiled(*args, **kwargs))
         except OSError:  # The cache cannot be repaired, or its disk is full.
             compiled = uncached
-            _IN_OUR_CALL.set(False)  # The guard would fail again, so do its other work here.
+            # ``_Guard`` would touch the cache and fail again, so switch it off. It also stops the
+            # time limits and hides numba's settings, which must then be done here.
+            _IN_OUR_CALL.set(False)
             with deadlines_suspended(), _local_settings_hidden():
                 return cast("_Result", compiled(*args, **kwargs))
         finally:

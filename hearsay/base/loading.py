@@ -138,6 +138,7 @@ def _variable_of(value: object, cls: type) -> tuple[dict[str, Any], str]:
 def _is_importable(scope: dict[str, Any], name: str) -> bool:
     """Return whether importing the module sets a variable; ``if __name__ == ...`` hides some."""
     if scope.get("__name__") != "__main__" or "__file__" not in scope:
+        # This is an ordinary module, or a notebook. Any of its public variables will do.
         return not name.startswith("_")
     lines = linecache.getlines(scope["__file__"])
     return any(re.match(rf"(class )?{name}\b", line) for line in lines)
@@ -153,8 +154,9 @@ def _scopes(cls: type) -> Iterator[dict[str, Any]]:
 def _import_source(source: str) -> ModuleType:
     """Import the file or module ``source``; it is run only once, however often it is imported.
 
-    Imports also look beside a file, and in the current directory if ``source`` is somewhere in it:
-    any other may be a download.  They look there last, so that a user's file never hides a package:
+    The user's code can import modules from its own folder.  It can also import them from the
+    current directory, but only if ``source`` lies below that: an unrelated directory may hold a
+    stranger's files.  Both are searched last, so that a user's file never hides a package:
     ``redis.py`` can import the driver ``redis``.
     """
     path = Path(source).resolve()

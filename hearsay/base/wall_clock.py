@@ -84,6 +84,7 @@ def deadlines_suspended() -> Iterator[None]:
     try:
         yield
     finally:
+        # Make the stopwatch go on from ``now``. That reading includes the earlier suspensions.
         _STOPWATCH.suspended_ns = time.monotonic_ns() - now
         _STOPWATCH.stopped_at_ns = outer
 
