@@ -194,6 +194,8 @@ class Coordinator:
         self._choices = record.choices
 
         self._clock = RunClock()
+        # Estimate the time that was used before the campaign was resumed. Only the records of runs
+        # say when they came, so the work of all jobs, shared among the workers, is a second bound.
         last_s = max((result.at for result in self.results.by_task.values()), default=0.0)
         self._prior_elapsed_s = max(last_s, self.results.seconds / workers.count)
 
@@ -355,6 +357,7 @@ class Coordinator:
     def _record_startup(self, result: TaskResult) -> None:
         task = self.tasks[result.task]
         self._startup.record(task, result)
+        # The first check that is due tries the system's defaults. If they fail, no run can start.
         if task.is_startup_check and self.is_unable_to_start:
             raise CannotRun(result)
         if task.is_startup_check:

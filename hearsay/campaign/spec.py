@@ -371,10 +371,12 @@ def _with_options(matrix: Matrix, raw_options: Mapping[str, Any]) -> Matrix:
     for option, name, values in _axes(matrix):
         if (value := raw_options.get(option.identifier)) is None:
             continue
+        # A list of "NAME=VALUE" pairs counts as one value, so the file's pairs are ``values[0]``.
         if isinstance(value, list):
             names = set(map(setting_key, value))
             kept = [pair for pair in pairs_in(values[0]) if setting_key(pair) not in names]
             value = kept + value
+        # The file may have used the plural spelling, a field of its own that must be cleared.
         changes |= {name: None, option.identifier: value}
     return replace(matrix, **changes)
 

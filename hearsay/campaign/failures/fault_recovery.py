@@ -45,6 +45,7 @@ def recovery_windows(history: History, faults: Iterable[FaultWindow]) -> list[tu
     if not spans:
         return []
 
+    # First test whether the nodes read each other's writes before any fault; they may never do so.
     # The shards of a store never read each other's writes, and the value of a counter does not say
     # who wrote it.  Such nodes always look apart, so their answers say nothing about a recovery.
     sources = _unique_writes(history)
@@ -106,6 +107,7 @@ def _last_answers_ns(ops: Sequence[Op], takeover_ns: int) -> dict[str, int]:
         if _is_acknowledged_write(op):
             for other in writers.values():
                 other.rival_writes += 1
+            # After ``takeover_ns`` no node becomes a writer, but one that still is goes on.
             if op.invoked <= takeover_ns or (writer and not writer.has_stepped_down):
                 writers[op.node] = _Writer(op.completed)
         elif writer is None or writer.has_failed:

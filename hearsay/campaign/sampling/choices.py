@@ -137,7 +137,8 @@ class _ChoicesBuilder:
         kinds: dict[str, tuple[str, ...]] = {}
         if not self._fixed.keys() & {FAULTS, "schedule"}:
             kinds = self._fault_kinds(values, conflicts)
-            # A pool's runs name variants, so the summary must not miss their kinds.
+            # The runs of a pool name single variants, such as "kill:loop". If the kind "kill" were
+            # among the values too, the summary might report it as never injected.
             variants = tuple(kind for kind in kinds if with_variants(kind) == [kind])
             values[FAULTS] = variants if self._fault_pool else (NO_FAULTS, *kinds)
             values[AT_ONCE] = ("1", "2", "3") if kinds else ()
@@ -275,6 +276,7 @@ class _ChoicesBuilder:
             others = [text for text in texts if option.parse(text) != default]
             others = [text for text in others if self._tolerates_fixed_faults(name, text)]
             if others and self._may_vary(name):
+                # Earlier values are chosen more often, so one variant goes before the default.
                 variants[name] = (others[0], DEFAULT, *others[1:])
         return variants
 
@@ -312,8 +314,8 @@ class _ChoicesBuilder:
         if self._fault_pool:  # Its runs are dense, and the next fault waits for calls that hang.
             wanted_ms = [default_ms, 2 * default_ms]
 
-        # The limit for stalls is 4 s, and all clients wait 8 s for a paused leader.  Its successor
-        # then gets no call in time, and cannot show that it serves.
+        # Suppose that stalls may last 4 s, but all clients wait 8 s for a paused leader.  Its
+        # successor then gets no call in time, and cannot show that it serves.
         longest_ms = math.floor(1000 * stall_max_s(self._system) / _CALLS_PER_STALL_LIMIT)
 
         # With less time than its own default, a slow system would seem to stall.

@@ -58,6 +58,7 @@ def durations_for(
     standby_s = min(standby_s, available_s)
 
     fast_s = max(_FAST_MIN_S, math.ceil(_FAST_FAILOVERS * slowest_s))
+    # ``slowest_s`` is 0 if the system has never failed over, which does not make it fast.
     is_fast = is_known and slowest_s > 0 and fast_s < _DEFAULT_FAILOVER_TIME_S
 
     if options.failover_time_s:

@@ -44,6 +44,7 @@ class StartupTracker:
         """Return whether ``task`` is an ordinary run, and has no suspect among its values."""
         if task.is_startup_check:
             return False
+        # The defaults, whose value is ``None``, are part of every run, and never hold one back.
         return not any(self._is_suspect(setting) for setting in _settings_of(task) if setting.value)
 
     def checks_due(self) -> Iterator[Task]:

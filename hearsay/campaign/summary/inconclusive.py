@@ -75,7 +75,7 @@ def inconclusive_reasons(
     yield from _missed_goals(tasks, results)
     yield from _too_few_answers(tasks, results)
 
-    canary = results.canary
+    canary = results.canary  # Its ``seed`` is that of the run that caught the bug, if one did.
     if record.spec.canary != NO_CANARY and (canary is None or canary.seed is None):
         what = "was not made" if canary is None else "failed"
         yield InconclusiveReason(Cause.SELF_TEST_FAILED, f"the self-test {what}")

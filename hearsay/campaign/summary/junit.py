@@ -20,7 +20,9 @@ from hearsay.campaign.task import Task
 from hearsay.report.wording import describe_planted_bugs, printable
 
 # XML cannot express most control characters, so all texts pass through ``printable``.
+
 _TAGS: Final = {"invalid": "failure", "environment": "error", "inconclusive": "error"}
+"""The JUnit element for each verdict that fails a test case, the worst first."""
 
 
 def junit(summary: Summary, tasks: Sequence[Task], results: CampaignResults) -> bytes:

@@ -65,6 +65,7 @@ class _LoadLimiter:
         self._last = _sample_load()
 
     def has_capacity(self, busy: int) -> bool:
+        """Return whether one more run may begin.  This may also restart the measurement."""
         if busy < self._jobs_min:
             self._last = _sample_load()  # The load must be measured with this run, too.
             return True
