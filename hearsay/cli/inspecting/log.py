@@ -285,6 +285,7 @@ def _select(
 
 
 def _actors_of(line: LogLine) -> set[str]:
+    """Return the nodes and processes that a line is about; ``who`` joins them with commas."""
     return set(line.who.split(",")) - {""}
 
 

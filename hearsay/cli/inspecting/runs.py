@@ -135,6 +135,7 @@ def list_runs(options: RunsOptions, store: Path, *, as_json: bool) -> ExitCode:
         else:
             index.refresh()
         _require_names(run_filter, index)
+        # The index returns the latest runs first, and takes a limit of -1 for none.
         runs = index.search(run_filter, limit=options.limit or -1)[::-1]
         if not runs:
             print_no_match(

@@ -193,6 +193,7 @@ def _sample_calls(chosen: Workload) -> list[Call]:
     calls: list[Call] = []
     free = tuple(map(ProcessId, range(10)))
     for is_final in (False, True):
+        # The final generator is made from the calls so far, and the main one from a random stream.
         argument = tuple(calls) if is_final else random.Random(0)
         generator = generator_of(chosen, argument, is_final=is_final)
         for turn in range(SAMPLE_CALLS):

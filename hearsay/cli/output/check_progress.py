@@ -53,5 +53,5 @@ class _PlainProgress(CheckProgress):
         )
 
     def on_explain(self) -> None:
-        if self.timer.ident is None:
+        if self.timer.ident is None:  # It has not been started; a thread can start only once.
             self.timer.start()

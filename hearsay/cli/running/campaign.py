@@ -248,11 +248,12 @@ def _make_workers(
 ) -> LocalWorkers | DaskWorkers:
     jobs = options.jobs or cpu_count()
     if not options.dask and options.scheduler is None:
+        # ``record.choices`` is empty unless the campaign has random live runs.
         is_cpu_bound = any(choices.fixed.get("deterministic") for choices in record.choices)
-        if options.jobs or not record.choices or is_cpu_bound:  # Virtual time never waits.
+        if options.jobs or not record.choices or is_cpu_bound:  # A deterministic run never idles.
             return LocalWorkers(settings, jobs, on_tick)
         if any(choices.shares_nodes for choices in record.choices):
-            return LocalWorkers(settings, 1, on_tick)
+            return LocalWorkers(settings, 1, on_tick)  # Two runs on the same nodes would interfere.
         # Live runs mostly wait, so up to four share a core.  But a heavy database must not starve,
         # so three of the four get work only while cores are idle.
         return LocalWorkers(settings, 4 * jobs, on_tick, extra=3 * jobs)

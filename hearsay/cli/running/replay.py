@@ -128,6 +128,7 @@ def replay_and_inspect(original: RunDirectory, store: Path, until: str, command:
     console.print(f"Stopped at {format_seconds(at_ns)}{identical}.", style="bold")
     console.print(f"files   {short_path(target.nodes)}")
 
+    # ``command_result`` has the command's output and its exit code.
     if command_result is not None and (output := command_result[0]):
         print_text(output.removesuffix("\n"))
     if command and (problem := _command_problem(command_result)):

@@ -23,7 +23,8 @@ def dependencies_of(pyproject: Mapping[str, Any]) -> Iterator[str]:
     for name in GROUPS:
         pending += [*project.get("optional-dependencies", {}).get(name, ()), *groups.pop(name, ())]
 
-    # Under these names, PyPI may have a stranger's packages.
+    # Leave out Hearsay, the project itself, and what uv takes from other sources: under these
+    # names, PyPI may have a stranger's packages.
     sources = pyproject.get("tool", {}).get("uv", {}).get("sources", ())
     private = set(map(_package_name, ("hearsay", project.get("name", ""), *sources)))
 
