@@ -161,7 +161,10 @@ class Caller:
         self._processes.dispatch(decision, self._state.now, timeout_ns=timeout_ns)
 
     def _waits_for_read_back(self, call: Call) -> bool:
-        """Return whether ``call`` could overwrite a key that must be read back first; read it."""
+        """Return whether ``call`` could overwrite a key that must be read back first.
+
+        If so, send those reads, and set the time at which the generator is asked again.
+        """
         until = self._read_back.delays(call, self._processes.free_by_node(), self._state.now)
         if until is None:
             return False

@@ -75,6 +75,7 @@ class Ending:
         self._is_connected = False
         self._connectivity_error: str | None = None
         self._has_served_read = False
+        """Whether ``_await_reads`` got an answer; the final reads then get their full time."""
         self._awaited_read_in_vain = False
         self._awaits_lag_result = False
         self._has_caught_up = True
@@ -149,6 +150,7 @@ class Ending:
         if not self._has_caught_up:
             yield from self._test_recovery(only_kinds=True)
             yield from self._await_catch_up(Phase.CATCHING_UP, GRACE_NS)
+        # This is no ``else``: the wait just above may have seen the nodes catch up.
         if self._has_caught_up:
             yield from self._test_recovery(only_kinds=False)
 

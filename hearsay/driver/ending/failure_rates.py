@@ -65,6 +65,7 @@ class FailureRates:
 
     def __init__(self) -> None:
         self._rates = defaultdict[str | int, _Rate](_Rate)
+        """The rate of each kind of call under its name, and that of each node under its number."""
         self._since_success: dict[tuple[str, int, bool], list[Attempt]] = {}
         """The failures since the latest success, by kind, node and ``is_before``."""
 
@@ -80,7 +81,7 @@ class FailureRates:
         for rate in (self._rates[kind], self._rates[node]):
             if is_before:
                 rate.calls_before += len(attempts)
-                rate.failures_before += len(attempts) - 1
+                rate.failures_before += len(attempts) - 1  # Only the last one has succeeded.
             else:
                 rate.latest += attempts
 

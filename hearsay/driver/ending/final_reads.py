@@ -112,6 +112,7 @@ class FinalReads:
         meanwhile = range(call.op, self._processes.next_op)
         progress.record(node, call.call, outcome, meanwhile, now)
         # A long queue may take minutes to drain, so a round goes on while it shows something new.
+        # ``record`` has set ``advanced_at`` to ``now`` if this answer did.
         if progress.advanced_at == now and not progress.is_overdue:
             self._state.deadline = Nanos(now + self._options.final_max)
 

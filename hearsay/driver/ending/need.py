@@ -100,6 +100,7 @@ class Need:
             if node not in serving
             for failure in series
         ]
+        # A kind of call is needed at several nodes, so each of these failures counts.
         if self.kind:
             return failures
         if self.served:

@@ -97,6 +97,7 @@ class RecoveryCalls:
 
         if isinstance(outcome, Ok):
             self.has_succeeded = True
+            # A quick call follows at the next nanosecond, which is at once.
             self._next_call_at[node] = Nanos(now + (1 if self._is_quick() else RETRY_INTERVAL))
             return
 

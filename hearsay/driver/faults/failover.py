@@ -49,6 +49,7 @@ class FailoverTracker:
     def awaits_successor(self, fault_index: int) -> bool:
         """Return whether this active fault has deposed the leader, and no other has taken over."""
         began = self.active[fault_index]
+        # Another node has taken over, unless the old leader is still named, or none is.
         if fault_index in self.successors or self.leader not in ("", began.leader):
             return False
         return self._deposes_leader(began)
@@ -79,6 +80,7 @@ class FailoverTracker:
         if not leader or leader == previous or leader in known:
             return False
 
+        # An active fault may be the cause if it began under another leader and has no successor.
         causes = [
             began
             for began in self.active.values()

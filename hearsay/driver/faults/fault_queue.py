@@ -15,8 +15,8 @@ from hearsay.nemesis.schedules.trigger import ChangesFile, Trigger, TriggerEvent
 class FaultTime:
     """The start of a scheduled fault, counted from the start of the run, and its duration.
 
-    With a ``trigger``, the fault begins to wait at ``at``.  If it ``repeats_previous`` the fault
-    before it, it begins to wait only when that is over.  The last three fields are
+    With a ``trigger``, the fault begins to wait at ``at``.  If it repeats the fault before it
+    (``repeats_previous``), it begins to wait only when that is over.  The last three fields are
     ``waits``, ``holds`` and ``is_required`` of ``TimedFault``.
     """
 
@@ -50,6 +50,7 @@ class FaultQueue:
         self._armed: dict[int, int] = {}
         """The faults that wait for an event, and how many matching ones each has seen."""
         self._changed_at_ns: dict[TriggerEvent, int] = {}
+        """When each file last changed, for triggers that wait for a change after a quiet time."""
         for fault in faults:
             self.add(fault)
 
@@ -92,6 +93,7 @@ class FaultQueue:
         due = [heap for heap in (self._timed, self._fired) if heap and heap[0][0] <= now_ns]
         if not due:
             return None
+        # If both heaps have a due fault, the one with the lower number goes first.
         time, number = heapq.heappop(min(due, key=lambda heap: heap[0][1]))
         self._remaining.remove(number)
         return time, number

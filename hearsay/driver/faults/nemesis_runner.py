@@ -97,7 +97,7 @@ class NemesisRunner:
         if not isinstance(fault, TransferLeadership):
             self._other_faults += 1
 
-        starts: list[Nanos] = []
+        starts: list[Nanos] = []  # ``inject`` reports here when it begins to act on the system.
         try:
             async with self._timeout():
                 injected = await inject(
