@@ -433,7 +433,8 @@ def option_strings(given: GivenOptions) -> Iterator[tuple[RunOption, str]]:
     """Yield the options that are set and have an effect, each with its value as it is typed."""
     given = without_ineffective(given)
     import_path = given.get("workload_place")
-    # "SYSTEM.workloads[NAME]" is left out: a system finds its own workloads by their names.
+    # A user's workload is named by its import path. But a path that ends in "]" has the form
+    # "SYSTEM.workloads[NAME]", and a system finds such a workload by its plain name.
     if import_path is not None and not import_path.endswith("]"):
         given = {**given, "workload": import_path}
     # An alias implies some options of the workload, so those are left out.

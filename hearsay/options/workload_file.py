@@ -89,6 +89,7 @@ def load_workload(
         return validate_workload(load(import_path, Workload, "--workload"))
 
     system = objects.system
+    # A path that the user gave may name a workload of another system than the one under test.
     if system is None or objects.has_workload_path:
         system = load(listed["system"], System, "--workload")
     system = with_settings(system, settings or {}, System)
