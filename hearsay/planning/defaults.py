@@ -54,7 +54,7 @@ def with_defaults(
         explicit["option"] = {**defaults, **given.get("workload_options", {})}
 
     nodes = count_nodes(system, explicit.get("nodes"))
-    if isinstance(explicit.get("concurrency"), str):  # It may be a multiple of the nodes.
+    if isinstance(explicit.get("concurrency"), str):  # "2n" needs the number of nodes.
         nodes = nodes or OPTIONS["nodes"].default
     implied = defaults_of(system, nodes)
     if explicit.get("schedule", "none") != "none":
