@@ -170,6 +170,7 @@ def _journaled_incarnations(
     start = 0
     killed = [ProcessExit(node=node, at=fault.confirmed, reason=fault.kind) for fault in kills]
     for end in sorted([*killed, *died], key=_AT):
+        # An end before ``start`` finds the node down already. It is back when the next kill ends.
         if end.at >= start:
             yield _Incarnation(start, end)
             start = min((fault.ended for fault in kills if fault.ended > end.at), default=FOREVER)

@@ -54,6 +54,7 @@ def render_history(
             cluster=cluster_timeline(traces),
             notes=tuple(event for event in events if isinstance(event, Note)),
             metrics=metrics,
+            # ``event_number`` is chosen for times so small that they only count events.
             is_timed=is_timed and time_formatter_for(history.ops[-1:]) is not event_number,
         )
     )

@@ -109,6 +109,7 @@ def failure_lines(
 
     failure = failure_of(overall)
     lines = list(_proof_lines(failure.headline, history, _SUMMARY_LINES))
+    # The proof is cut if it would have other lines with more room.
     is_truncated = lines != list(_proof_lines(failure.headline, history, _PROOF_MAX))
     if invariant := failure.invariant:
         lines.append(f"  Broken invariant: {printable(as_sentence(headline_of(invariant)))}")
@@ -119,8 +120,9 @@ def failure_lines(
 
     others = filter(None, (*map(headline_of, failure.told_in_full), failure.folded))
     lines += (_elide_middle(f"  Also: {printable(as_sentence(text))}") for text in others)
+    # The other anomalies may break weaker isolation levels than the headline does.
     if failure.others and failure.headline.has_legend and overall.note:
-        lines.append(f"  In all, {printable(overall.note)}.")  # Others may break weaker levels.
+        lines.append(f"  In all, {printable(overall.note)}.")
 
     is_abridged = failure.diagnosis != diagnosis_of(failure.headline)
     if explain and (overall.anomalies[1:] or is_truncated or is_abridged):

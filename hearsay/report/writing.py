@@ -175,6 +175,7 @@ def _render_page(
     fault_times += [event.time for event in events if isinstance(event, NodeDied)]
     bisection, bisection_narrative = _bisection(run, analysis)
     interval_ns = bisection.interval_ns() if bisection else None
+    # A run without faults shows the lines from its beginning instead.
     excerpt = logs.around(_violation_times_ns(analysis), fault_times or [0], interval_ns or ())
 
     return render(

@@ -168,7 +168,7 @@ def _script_hash() -> str:
 def headline(report: ReportData) -> str:
     """Summarize the verdict in one sentence."""
     match report.verdict:
-        case Valid(note=note) if list(report.checks) == ["raft"]:
+        case Valid(note=note) if list(report.checks) == ["raft"]:  # Only traces were checked.
             return f"No violation was found in {note}."
         case Valid():
             ops = format_count(len(report.history.ops), "operation")

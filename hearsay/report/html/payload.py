@@ -201,6 +201,7 @@ def clients_of(ops: Sequence[Op]) -> list[int]:
     idle_from: dict[int, int] = {}
     longest_idle: list[tuple[int, int]] = []  # A heap of (idle since, client).
     for process, begins_at in sorted(begins.items(), key=lambda item: item[1]):
+        # A client goes by the number of its first process; ``client == process`` means a new one.
         client = client_of.get(process - clients, process)
         if process >= clients and idle_from.get(client, FOREVER) > begins_at:
             # The client that the convention names is not free.
@@ -530,7 +531,7 @@ def payload_of(
     began_ns, end_ns = run_span_ns(data)
     evidence = evidence_of(data.verdict)
     elements: dict[int, Sequence[str]] = {}
-    for anomaly in reversed(anomalies):
+    for anomaly in reversed(anomalies):  # If two cite the same operation, the first one wins.
         if relevant := relevant_elements(anomaly, data.history):
             elements |= dict.fromkeys(anomaly.evidence, relevant)
 

@@ -278,13 +278,14 @@ def _arrow_lines(
     The messages that a node handled in a wrong step are part of the proof, wherever they are.
     """
     nodes = {node for anomaly in failure.leading for node in anomaly.nodes}
+    # An anomaly that cites no operations is a wrong step of its nodes, at its time.
     steps = {
         (node, anomaly.at)
         for anomaly in failure.leading
         if not anomaly.evidence
         for node in anomaly.nodes
     }
-    # A blamed client has no lane of its own.
+    # If a client is blamed, no arrow names it, since all clients share one lane. Then take all.
     own = [arrow for arrow in arrows if nodes & {arrow.source, arrow.target}] or arrows
 
     before, after = list[LogLine](), list[LogLine]()
