@@ -159,6 +159,8 @@ class Bisection(Struct, frozen=True, kw_only=True):
         begin, end = self._bounds()
         first = max(begin, 0)
         branch = self._halve_after(first) or self._confirm(first, CONTINUATIONS_AT_BEGIN)
+        # If ``begin`` is -1, most continuations fail from the start. If ``end`` lies beyond the
+        # points, some pass even at the last one. In both cases there is no end to look for.
         if branch is not None or begin < 0 or end == len(self.points):
             return branch
         return self._halve_after(end - 1) or self._confirm(end, CONTINUATIONS_AT_END)

@@ -65,6 +65,7 @@ class Candidate:
     @property
     def severity(self) -> tuple[int, int]:
         """Return the number of faults, and of those among them that do more than a kill."""
+        # ``as_kill`` returns a fault only for one that kills and does more; not for a plain kill.
         return len(self.steps), sum(as_kill(step.fault) is not None for step in self.steps)
 
 
@@ -179,7 +180,8 @@ def _keep_faults(
 
     def truncate(chosen: Sequence[TimedFault]) -> Candidate:
         end_ns = max((step.end_ns for step in chosen), default=0)
-        # The final reads show what they showed before, however early they come.
+        # A violation that showed only in the final reads, after ``time_ns``, will show in them
+        # however early they come. So the run need only last until its proof begins.
         seen_ns = timing.seen_ns if timing.seen_ns <= failed.time_ns else timing.since_ns
         time_ns = min(failed.time_ns, _floor_to_100ms(max(end_ns, seen_ns) + MARGIN_NS))
         return replace(failed, steps=tuple(chosen), time_ns=max(time_ns, end_ns))

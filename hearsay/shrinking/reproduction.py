@@ -200,7 +200,7 @@ def _run_kwargs(options: RunOptions, folder: Path) -> Iterator[tuple[str, Any]]:
     yield "workload", options.workload_alias or workload.removeprefix(f"{folder}/")
     yield "nodes", options.nodes
 
-    # The fixture has a default time of its own.
+    # The test's fixture has a default time of its own, so the time is always stated.
     explicit = {"time", *explicit_options(options, system_for(options))}
     effective = without_ineffective(structs.asdict(options))
     for option in OPTIONS.values():

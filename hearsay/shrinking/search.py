@@ -162,6 +162,7 @@ class LiveSearch:
         if reduction is None:
             result = self._result()
             is_measured = self.total.failures and result.measured.started >= MEASUREMENTS
+            # A result with a seed is deterministic, and needs no measurement.
             is_done = is_measured or result.seed is not None
             return None if is_done else self._start_trial(result, is_measurement=True)
 
@@ -265,7 +266,7 @@ class LiveSearch:
                 limit = tries * (1 + len(variants)) if is_last_chance else tries
                 penalty = _superset_misses(base, reduction)
             elif variants[0].severity < base.candidate.severity:
-                limit, penalty = 2 * tries, 0  # As for the last chance to drop a fault.
+                limit, penalty = 2 * tries, 0  # A milder fault is worth as much as one fault less.
             else:  # Such a reduction is of use only if it fails often.
                 limit = tries // 2
                 penalty = 0 if reduction.name == KEEP else 2
