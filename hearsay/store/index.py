@@ -250,7 +250,7 @@ class RunIndex:
         fresh: list[str] = []
         for entry in os.scandir(self._root / folder):
             name = f"{folder}/{entry.name}"
-            mtime_ns = known.pop(name, None)
+            mtime_ns = known.pop(name, None)  # It is ``None`` if the run is not indexed yet.
             if mtime_ns is None and not Path(entry.path, "run.json").is_file():
                 complete = False
             elif mtime_ns != _verdict_mtime_ns(entry.path):
