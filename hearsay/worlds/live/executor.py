@@ -368,7 +368,7 @@ class LiveRun(RunListener):
         self, process: ProcessId, call: Call, sent_ns: int, outcome: Outcome, at_ns: int
     ) -> None:
         # An acknowledged write shows that the node has recovered from a disk fault.  Of the steps
-        # of a transaction, only the writes have no answer.
+        # of a transaction, only the writes have no answer, so fewer values than steps mean a write.
         steps = len(call.micro) if type(call) is Txn else 1
         if type(outcome) is Ok and len(outcome.values) < steps and process in self._clients:
             self._system.disks.record_ack(NodeId(self._clients[process].last_node), sent_ns)

@@ -31,6 +31,7 @@ class RunLoop(HostLoop):
         self._tick()
 
     def time(self) -> float:
+        """Return the time without the pauses.  A long gap since the last reading is a new pause."""
         previous_ns = self._last_read_ns
         self._last_read_ns = self._clock()
         if self._last_read_ns - previous_ns >= PAUSE_MIN_NS:
@@ -39,7 +40,7 @@ class RunLoop(HostLoop):
 
     def paused_ns(self) -> int:
         """Return the length of all pauses until now."""
-        self.time()
+        self.time()  # This notices a pause that has just ended.
         return self._paused_ns
 
     def _tick(self) -> None:

@@ -399,6 +399,7 @@ class _BestRunStore:
             state = replace(state, best_counts=counts, is_measured=is_measured)
 
         self._state = state
+        # The earlier best runs are deleted only now that the new one is stored.
         while state.run is not None and len(self._stored) > 1:
             self._store.delete(self._stored.pop(0))
         return state

@@ -516,6 +516,7 @@ class LiveSystem:
 
         It may need that although some node ran all the time: one that was only waiting to join.
         """
+        # ``None`` stands for a node that is ready.
         if None in await asyncio.gather(*map(self.nodes.not_ready_reason, self.names)):
             self._is_rebootstrap_due = None
         elif self._is_rebootstrap_due is None:

@@ -110,8 +110,10 @@ def replay_until(
         request = structs.replace(request, until_ns=until_ns, command=command)
     job = structs.replace(_job(request, run, original), until_ns=until_ns, lingers=bool(command))
     result = run_in_guest(job, target.path, {}, _branches(run))
+    # The job repeats the original's interruption, if any. An earlier one is the user's own.
     if result.interrupt_ns < job.interrupt_ns:
         raise KeyboardInterrupt
+    # ``guest_main`` returns a tuple, of output and exit code, only if the command has run.
     return result.value if isinstance(result.value, tuple) else None, result.digests
 
 
@@ -141,6 +143,7 @@ def _job(request: GuestRequest, run: RunDirectory, original: MachineRecord | Non
         inheritance = structs.replace(original.inheritance, modules=modules)
     settings = original.settings if original else machine_settings(options.machine, options.seed)
     # Nodes start in no time here, so faults would always meet their timers in the same phase.
+    # Therefore the nodes first rest for a random part of a second.
     request = structs.replace(request, rest_s=derive_rng(settings.seed, "rest").random())
     return MachineJob(
         function=f"{guest_main.__module__}:{guest_main.__name__}",

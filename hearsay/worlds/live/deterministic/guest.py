@@ -60,6 +60,7 @@ class GuestRequest(Struct, frozen=True, kw_only=True):
     stop_on_violation: bool
     images: dict[str, Image]
     rest_s: float = 0
+    """How long the nodes are left alone after their start."""
     until_ns: int = FOREVER
     command: str = ""
 

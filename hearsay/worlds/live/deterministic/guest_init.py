@@ -22,7 +22,7 @@ from pathlib import Path
 from typing import IO, Any, Final, NoReturn
 
 SHARED_DIR: Final = Path("/run/door")
-"""The one folder of the host that can be written.  It has the next files."""
+"""The one folder of the host that can be written.  The files named below are in it."""
 JOB_FILE, EVENTS_FILE, INTERRUPT_FILE = ".job", ".events", ".interrupt"
 BRANCHES_FILE: Final = ".branches"
 OUTPUT_FILE: Final = "output.log"
@@ -129,6 +129,7 @@ def _wait(worker: int, until_ns: int) -> bool:
     """Wait for that time, and reap orphans.  Return false if the worker ends or a program spins."""
     while (left_ns := until_ns - time.monotonic_ns()) > 0:  # noqa: TID251  Virtual time.
         siginfo = signal.sigtimedwait(_WAKE_SIGNALS, left_ns / 1e9)
+        # Our kernel sends this signal when a program spins, and names it in "spinner".
         if siginfo and siginfo.si_signo == signal.SIGUSR1:
             process = Path("/proc", (_MODULE_PARAMS / "spinner").read_text().strip())
             command = (process / "cmdline").read_text(errors="replace").replace("\0", " ").strip()

@@ -66,7 +66,7 @@ LOG_FILE: Final = "machine.log"
 SPIN_CHECK_AFTER_S: Final = 5.0
 """A program spins if it uses this much processor time without a system call."""
 IDLE_MAX_S, BUSY_MAX_S = 30, 600
-"""The machine hangs if its clock stands still for this long, while it is idle or at all."""
+"""The machine hangs if its clock stands still for this long; the first limit holds if it idles."""
 
 _OPENED_FILES_LOG: Final = ".opened"
 _DATE_NS: Final = 1_800_000_000 * 10**9
@@ -267,6 +267,7 @@ def _reserve_core() -> Iterator[set[int]]:
     with socket.socket(socket.AF_UNIX) as lock:
         for core in sorted(cores, reverse=True):
             with suppress(OSError):
+                # Only one socket can have this abstract name. It is freed when we close or die.
                 lock.bind(f"\0hearsay-machine-{core}")
                 cores = {core}
                 break
@@ -313,7 +314,7 @@ class _Watchdog:
     def check_hung(self) -> bool:
         """Poke each program that has computed for long; the kernel then sees whether it spins."""
         self.polls += 1  # Unlike a clock, this does not count on after Ctrl-Z.
-        if self.polls % _POLL_HZ:
+        if self.polls % _POLL_HZ:  # Look only once a second.
             return False
 
         used_s = {member: tree.cpu_seconds(member) for member in tree.list_tree(self.kernel_pid)}
