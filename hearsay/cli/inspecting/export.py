@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import io
 import sys
 from collections.abc import Callable, Iterable, Mapping
 from pathlib import Path
@@ -125,7 +126,14 @@ def _csv(source: LoadedHistory) -> Writer:
 
 
 def _parquet(source: LoadedHistory) -> Writer:
-    return lambda _, path: write_parquet(source.history, path)
+    # This fails if pyarrow is missing, so it must come before the output file is emptied.
+    content = io.BytesIO()
+    write_parquet(source.history, content)
+
+    def write(_: TextIO, path: Path) -> None:
+        path.write_bytes(content.getvalue())
+
+    return write
 
 
 def _dot(source: LoadedHistory) -> Iterable[str]:

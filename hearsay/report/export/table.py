@@ -5,7 +5,7 @@ from __future__ import annotations
 import csv
 import json
 from pathlib import Path
-from typing import Any, TextIO
+from typing import Any, BinaryIO, TextIO
 
 from hearsay.base.errors import BadInput
 from hearsay.histories.calls.json_values import to_json
@@ -23,7 +23,7 @@ def write_csv(history: History, file: TextIO) -> None:
         writer.writerow(cell if isinstance(cell, str) else _as_text(cell) for cell in row)
 
 
-def write_parquet(history: History, path: Path) -> None:
+def write_parquet(history: History, file: Path | BinaryIO) -> None:
     """Write the operations as a Parquet file with typed columns.
 
     A column that holds collections, or values of several types, holds their JSON.
@@ -43,7 +43,7 @@ def write_parquet(history: History, path: Path) -> None:
             arrays[name] = pyarrow.array(cells, type=kind)
         else:
             arrays[name] = pyarrow.array(list(map(_as_text, cells)), type="string")
-    parquet.write_table(pyarrow.table(arrays), path)
+    parquet.write_table(pyarrow.table(arrays), file)
 
 
 def _columns(history: History) -> dict[str, list[Any]]:

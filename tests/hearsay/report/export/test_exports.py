@@ -6,6 +6,7 @@ import csv
 import json
 import re
 import subprocess
+import sys
 from collections.abc import Iterator
 from pathlib import Path
 from typing import Any, Literal
@@ -122,6 +123,18 @@ def test_tables_hold_a_row_for_each_operation(
         assert typed["completed_ns"] == (None if op.completed == FOREVER else op.completed)
         assert row["call"] == typed["call"]
     assert {row["outcome"] for row in rows} <= {"ok", "fail", "info"}
+
+
+def test_without_pyarrow_an_existing_file_is_kept(
+    store: Path, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setitem(sys.modules, "pyarrow", None)
+    path = tmp_path / "earlier.parquet"
+    path.write_text("earlier")
+
+    done = hearsay_here("export", "latest", "--store", store, "--to", "parquet", "--out", path)
+    assert "needs pyarrow" in done.stderr
+    assert path.read_text() == "earlier"
 
 
 def test_edn_is_checked_as_the_run_was(store: Path, tmp_path: Path) -> None:
