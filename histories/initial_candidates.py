@@ -43,6 +43,9 @@ from hearsay.histories.op import FOREVER, Op
 _VALUES_MAX: Final = 256
 """The most values that are listed for one object."""
 
+_ORDERS_MAX: Final = 50_000
+"""The most orders of a queue's initial elements that are looked at; it covers 8 elements."""
+
 _UNSEEN_VALUE: Final = "a value that no call names"
 """A candidate that stands for all the values that do not occur in the history."""
 
@@ -162,9 +165,9 @@ class _KeyHistory:
             return self._queue()
         if "add" in functions:
             return self._set()
-        if "write" not in functions:
+        if "write" not in functions:  # The calls only append and read.
             return self._list()
-        if "append" in functions and "txn" not in functions:
+        if "append" in functions and "txn" not in functions:  # Strings are written and extended.
             return self._text()
         if "append" in functions and self._holds_list():  # Transactions on lists and on registers.
             return self._list()
@@ -384,7 +387,10 @@ class _KeyHistory:
             else:
                 missing.append(event.element)
 
-        orders = chain([tuple(missing), tuple(reversed(missing))], permutations(missing))
+        # Twenty equal elements have 20! permutations, which are all alike, so ``_VALUES_MAX`` would
+        # never end the search for different ones.
+        others = islice(permutations(missing), _ORDERS_MAX)
+        orders = chain([tuple(missing), tuple(reversed(missing))], others)
         return _candidates((order or None for order in orders), is_complete=False)
 
     def _steps_of_type(self, kind: type[_Kind_co]) -> list[_KeyStep[_Kind_co]]:
