@@ -192,6 +192,8 @@ def _record_older_versions(
 
         reads = describer.external_reads(writer, key)
         version = describer.last_seen(reads[-1]) if reads else -1
+        # Stop if the rest is recorded already, if no committed transaction is known to have written
+        # this version, or if ``writer`` has read its own write.
         if version in older or _committed_writer(inferred, version) in (-1, writer):
             return
         older[version] = row

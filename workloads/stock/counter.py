@@ -52,6 +52,7 @@ class CounterWorkload(ConvergentWorkload):
         return (CounterChecker(),) if self.is_eventual else ()
 
     def update(self, key: KeyState, number: int) -> Call:
+        # ``number`` is random, and each choice uses other digits of it.
         is_negative = number // 100 % 100 < self.decrements_percent
         step = number % 5
         return Increment(key.name, -1 - step if is_negative else self.increment_min + step)

@@ -53,7 +53,8 @@ class _LogView:
         is_complete: Whether the log ended with them all the time, and so had no other entries.
         commit_index: The node's commit index before the earlier reading.
         status: Its status before this one.
-        is_current: True if the log is not an older one than that commit index refers to.
+        is_current: False if the log may be about to be overwritten, so that the node's commit index
+            may refer to other entries.
         leader_term: The term that the node led meanwhile, if it is known to have led.
     """
 
@@ -223,6 +224,7 @@ def _grown_ns(previous: _Read, poll: LogPoll, position: int, incarnation: Incarn
     if _end_index(poll) <= _end_index(previous.poll):
         return previous.grown_ns
     elapsed_ns = incarnation.observed_ns[position] - incarnation.observed_ns[previous.position]
+    # One long gap between two polls must not count as growth for all of ``HOLD_NS``.
     return previous.grown_ns + min(elapsed_ns, SHORT_HOLD_NS)
 
 

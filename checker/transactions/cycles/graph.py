@@ -95,7 +95,9 @@ def strong_components(node_count: int, src: NDArray[Any], dst: NDArray[Any]) -> 
 
     The components are numbered in reverse topological order, sinks first.
     """
-    return sized(components, 3 * (node_count + len(src)))(adjacency(node_count, src, dst))
+    # ``sized`` compiles the function only if that many steps make it worth the wait.
+    find = sized(components, steps=3 * (node_count + len(src)))
+    return find(adjacency(node_count, src, dst))
 
 
 def cyclic_edge_mask(graph: Graph) -> Bools:

@@ -102,8 +102,8 @@ def _diagnose_own_commit(run: ClusterTraces, node: str, commit: Committed) -> Di
     copies = [copy for copy in _appends_of(run, node, index, term) if copy.at <= commit.at]
     source = _source_of(run, node, copies[-1]) if copies else ""
     points = run.timeline.commit_points.get(source, ())
-    known = max((point.value for point in points if point.at <= commit.at), default=index)
-    if known < index and _appends_of(run, source, index, term):
+    known = max((point.value for point in points if point.at <= commit.at), default=None)
+    if known is not None and known < index and _appends_of(run, source, index, term):
         message = f"{node} had pulled that entry from {source}, whose commit point was only {known}"
         return Diagnosis(message, rule=RULE_FOLLOWER_COMMIT)
     return Diagnosis(rule=RULE_FOLLOWER_COMMIT)
@@ -158,7 +158,8 @@ def diagnose_voters(run: ClusterTraces, nodes: tuple[str, ...], at_ns: int) -> D
         for event, voters, are_new in _voters_after_loading(run, node, at_ns):
             # The entries inside the snapshot are those that other nodes have applied.
             log = replay_log([*run.events_before(node, event), event])
-            log |= {index: applied[index] for index in applied.keys() & range(min(log))}
+            first_index = min(log)
+            log |= {index: term for index, term in applied.items() if index < first_index}
             changes = [(index, term) for index, term in voters_by_entry if log.get(index) == term]
             if not changes:
                 continue

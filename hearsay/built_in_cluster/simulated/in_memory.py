@@ -26,6 +26,7 @@ class InMemory(PlanExecutor[SimulatedPlan]):
             simulated = simulate(plan)
         return Execution(
             workload=simulated.workload,
+            # The 0 is the origin of the run's clock.
             files=lambda: simulated.write(create_run(plan, 0, plan.simulation)),
             evidence=simulated.evidence,
             impact=_impact_of(simulated),

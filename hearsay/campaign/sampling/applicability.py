@@ -64,7 +64,8 @@ def adapted(task: Task, choices: Sequence[Choices], impact: Impact) -> Task | No
         return task
 
     own = choices[task.choices_index]
-    conflicting = {kind for value, (_, kind) in own.conflicts if value in task.sampled.items()}
+    # A conflict is two (option, value) pairs, such as a number of nodes and a kind of fault.
+    conflicting = {kind for first, (_, kind) in own.conflicts if first in task.sampled.items()}
     kinds = [kind for kind in task.faults if kind not in useless]
     for substitute in _SUBSTITUTES:
         if substitute in own.kinds and substitute not in {*kinds, *conflicting}:

@@ -99,7 +99,9 @@ def _failover_s(attempts: Sequence[FailoverAttempt], limit_s: float) -> float | 
 
 
 def _has_pair(task: Task) -> bool:
-    return 2 in (task.system().roles.values() or (task.options.nodes,))
+    """Return whether some role has exactly two nodes, or a system without roles has."""
+    sizes = task.system().roles.values() or (task.options.nodes,)
+    return 2 in sizes
 
 
 def _may_speed_up(task: Task) -> bool:

@@ -39,6 +39,7 @@ NEED_CONNECTIONS: Final = (
     ConnectionCut,
 )
 NO_CONNECTIONS: Final = "has single messages, but no connections or calls to disturb"
+"""Ends the sentence that says why this network does not support a kind of fault."""
 
 
 class StdioNetwork(NodeHooks):

@@ -200,6 +200,7 @@ class Gossip:
             return
         self.wake_at = Nanos(state.now + state.config.heartbeat_interval_ns)
         if self._is_plain:
+            # With plain heartbeats, the leader calls everybody, and a follower usually nobody.
             # A node that lost its disk must hear from everybody, so it asks everybody (D8.6).
             # So does one without a leader, which may have to find a sync source (D6).
             peers = state.peers if state.leader in (state.id, None) or state.recovering else ()
@@ -401,7 +402,7 @@ class Gossip:
         best = max(
             eligible,
             key=lambda record: (
-                record.commit_delay is not None,
+                record.commit_delay is not None,  # A node that cannot lead gossips no delay.
                 record.term,
                 record.last,
                 record.node,

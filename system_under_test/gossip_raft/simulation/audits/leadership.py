@@ -77,6 +77,7 @@ class LeadershipAudit(NodeAudit):
         record = self._gossip.records.get(peer)
         if not state.is_leader or peer not in self.view.peers or not record or record.recovering:
             return
+        # ``hears`` says that the peer has recently heard this node, so contact goes both ways.
         if message.hears and record.term == state.term and self.view.before.role is Role.LEADER:
             leadership.contact_at[peer] = state.now
 
