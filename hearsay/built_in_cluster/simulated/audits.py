@@ -1,6 +1,6 @@
 """Turn the report of a simulated run's audits into a verdict, and store it with the run.
 
-An *audit* checks a single step of a node while the simulation runs; see docs/audits.md.
+An *audit* checks a single step of a node while the simulation runs; see 'hearsay docs audits'.
 """
 
 from __future__ import annotations

@@ -1,6 +1,6 @@
 """The decisions about clients' requests: admission, writes, transactions and reads.
 
-``Rules`` inherits these methods.  "PROTOCOL rule 9" and "PROTOCOL D7" refer to docs/protocol.md.
+``Rules`` inherits these methods.  "PROTOCOL" is the page that 'hearsay docs protocol' shows.
 """
 
 from __future__ import annotations

@@ -55,7 +55,7 @@ class NodeConfig:
     """The configuration of one node. The defaults suit a local network.
 
     A follower asks for entries with *pulls*. The node that it asks is its *sync source*: the
-    leader, or another follower, so that nodes can form a chain. "PROTOCOL" is docs/protocol.md.
+    leader, or another follower, so that nodes can form a chain. See 'hearsay docs protocol'.
 
     Attributes:
         members: The voters with which the cluster began, in an order that all nodes agree on. A
