@@ -106,16 +106,19 @@ class Poller:
         guarded: GuardedSystem,
         now: Callable[[], Nanos],
         *,
+        node_count: int,
         on_poll: Callable[[NodePoll], None],
         next_fault_ns: Callable[[], int] = lambda: FOREVER,
     ) -> None:
         """Prepare to poll the nodes of ``guarded``.
 
         Args:
+            node_count: The number of nodes in the run, including those that have not started yet.
             on_poll: Gets every answer.
             next_fault_ns: Returns the time at which the next fault is due, if that is known.  The
                 nodes are asked right before it, so that no fault has to wait for them.
         """
+        self._node_count = node_count
         self._on_poll = on_poll
         self._next_fault_ns = next_fault_ns
         self.lag: Final = LagTracker()
@@ -321,7 +324,8 @@ class Poller:
                 )
             )
             # A node that has not shown a log yet may still show a good one, until the run ends.
-            if self._disorders.nodes == self._incarnations.keys():
+            # That includes one that is still starting: the first node up may be the corrupt one.
+            if len(self._disorders.nodes) == self._node_count:
                 self._blame_method_for_common_disorder()
             return
 

@@ -158,7 +158,11 @@ class LiveSystem:
             on_user_error=self.channel.interrupt,
         )
         self.polling: Final = Poller(
-            self.guarded, self._clock.now, on_poll=on_poll, next_fault_ns=next_fault_ns
+            self.guarded,
+            self._clock.now,
+            node_count=nodes,
+            on_poll=on_poll,
+            next_fault_ns=next_fault_ns,
         )
         self.nodes: Final = Nodes(
             self.guarded,

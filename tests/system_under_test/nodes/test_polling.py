@@ -50,7 +50,9 @@ class Cluster:
         self.guarded = GuardedSystem(type("Mine", (Replicated,), {"connect": None, **own})())
         ticks = itertools.count(step=SECOND)
         self.polls: list[NodePoll] = []
-        self.polling = Poller(self.guarded, lambda: Nanos(next(ticks)), on_poll=self.polls.append)
+        self.polling = Poller(
+            self.guarded, lambda: Nanos(next(ticks)), node_count=2, on_poll=self.polls.append
+        )
         nodes = (Node(name=name, ports={}, directory=Path()) for name in ("n0", "n1"))
         self.members = [Member(node) for node in nodes]
 
@@ -255,6 +257,18 @@ async def test_the_method_is_blamed_only_if_all_logs_are_disordered_alike(
         await cluster.polling.finish(may_wait=False)
     assert isinstance(cluster.of("n1")[0], DisorderedLogPoll)
     assert (cluster.guarded.user_error is not None) == is_method_wrong
+
+
+async def test_the_method_is_not_blamed_while_a_node_is_still_starting() -> None:
+    cluster = Cluster({"log": lambda _: [(2, 1, 0), (2, 1, 0)]})
+    cluster.guarded.open()
+    try:
+        cluster.polling.begin(cluster.members[1])
+        await until(lambda: cluster.of("n1"))
+        assert cluster.guarded.user_error is None
+    finally:
+        await cluster.polling.close()
+        await cluster.guarded.close()
 
 
 async def test_answer_that_a_dying_node_breaks_off_is_no_mistake() -> None:
