@@ -39,6 +39,7 @@ from hearsay.store.record import RunRecord
 from hearsay.store.run_warnings import RunWarning, WarningKind
 from hearsay.workloads.client_options import Contact
 
+# All limits here are guesses.
 HEAL_MARGIN_NS: Final = SECOND // 4
 """A fault may be over this long before its end is confirmed, so answers by then prove nothing."""
 
@@ -51,6 +52,11 @@ RATE_SIGMAS: Final = 6
 
 UNKNOWN_SHARE_MAX: Final = 0.05
 """Warn if this share of the calls got no answer without a fault; a busy machine delays a few."""
+UNKNOWN_CALLS_MIN: Final = 5
+"""In a short run, it also takes this many such calls."""
+
+CALLS_PER_NODE_MIN: Final = 2
+"""With fewer calls before the first fault, Hearsay does not learn which nodes normally serve."""
 
 SKIPPED_FAULTS_MAX: Final = 5
 """Name at most this many faults that never began, so that the verdict stays on the screen."""
@@ -64,12 +70,9 @@ class _Span(NamedTuple):
 def coverage_warnings(
     record: RunRecord, events: Sequence[Event], history: History
 ) -> list[RunWarning]:
-    """Say if the rate was missed, a node answered nothing, or nothing succeeded during the faults.
+    """Return the ways in which the main phase tested less than was asked.
 
-    Also repeat what the journal says of interferences, missing polls, stuck clients and skipped
-    faults.
-
-    Only the main phase counts.  A simulated run gets only the last kind.  Cost: O(calls * faults).
+    A simulated run is warned only of faults that never began.  Cost: O(calls * faults).
     """
     notes = [event for event in without_calls(events) if isinstance(event, Note)]
     # The journal has one such note at the start of the main phase, and one at its end.
@@ -97,19 +100,12 @@ def coverage_warnings(
         if all(len(roles.group_of(node)) > 1 for node in fault.nodes)
     ]
 
-    seconds = sum(ended - began for began, ended in fault_free) / SECOND
-    pace_warnings = [
-        *WarningKind.UNKNOWN_OUTCOMES.of(_unknown_outcomes(fault_free_calls)),
-        *WarningKind.MISSED_RATE.of(_missed_rate(options, len(fault_free_calls), seconds)),
-    ]
-    # If the machine lacked CPU, the advice in these warnings would mislead.  A run that kept its
-    # pace has had enough CPU, so it gets no warning about that.
-    if pace_warnings and (starved := [note.text for note in notes if note.topic == "starved"]):
-        problem = "calls were slow or got no answer while no fault was active"
-        pace_warnings = WarningKind.STARVED.of([f"{problem}: {starved[0]}"])
+    fault_free_s = sum(ended - began for began, ended in fault_free) / SECOND
     # A test program runs for long, so it rarely keeps up with the rate, and may meet a later fault.
-    if calls and is_call_of(RunProgram, calls[0].call):
-        pace_warnings = []
+    runs_programs = bool(calls) and is_call_of(RunProgram, calls[0].call)
+    pace_warnings = (
+        [] if runs_programs else _pace_warnings(options, notes, fault_free_calls, fault_free_s)
+    )
 
     return [
         *skipped,
@@ -124,6 +120,23 @@ def coverage_warnings(
         *WarningKind.FAILED_DEQUEUES.of(failed_dequeue_warnings(history)),
         *WarningKind.UNANSWERED_FINAL_CALLS.of(_unanswered_final_calls(history)),
     ]
+
+
+def _pace_warnings(
+    options: RunOptions, notes: Sequence[Note], fault_free_calls: Sequence[Op], fault_free_s: float
+) -> list[RunWarning]:
+    """Warn if calls were slow or got no answer although no fault was active."""
+    warnings = [
+        *WarningKind.UNKNOWN_OUTCOMES.of(_unknown_outcomes(fault_free_calls)),
+        *WarningKind.MISSED_RATE.of(_missed_rate(options, len(fault_free_calls), fault_free_s)),
+    ]
+    # If the machine lacked CPU, the advice in these warnings would mislead.  A run that kept its
+    # pace has had enough CPU, so it gets no warning about that.
+    starved = [note.text for note in notes if note.topic == "starved"]
+    if warnings and starved:
+        problem = "calls were slow or got no answer while no fault was active"
+        return WarningKind.STARVED.of([f"{problem}: {starved[0]}"])
+    return warnings
 
 
 def _skipped_faults(events: Sequence[Event]) -> Iterator[str]:
@@ -158,7 +171,7 @@ def _client_trouble(history: History, fault_free_calls: Sequence[Op]) -> Iterato
 
 def _unknown_outcomes(fault_free_calls: Sequence[Op]) -> Iterator[str]:
     unknown = tuple(op for op in fault_free_calls if lacks_answer(op.outcome))
-    if len(unknown) >= UNKNOWN_SHARE_MAX * max(len(fault_free_calls), 100):
+    if len(unknown) >= max(UNKNOWN_CALLS_MIN, UNKNOWN_SHARE_MAX * len(fault_free_calls)):
         yield (
             f"{len(unknown):,} of {len(fault_free_calls):,} calls got no definite answer although"
             " no fault was active, so check your client and the nodes' logs; the most frequent"
@@ -203,7 +216,7 @@ def _early_fault(
 ) -> Iterator[str]:
     if faults and options.nodes > 1:
         count = bisect_left(calls, faults[0].began, key=attrgetter("invoked"))
-        if count < 2 * options.nodes:  # That is fewer than two calls for each node.
+        if count < CALLS_PER_NODE_MIN * options.nodes:
             advice = "; start the fault later" if options.schedule else ""
             yield (
                 f"the first fault began after only {format_count(count, 'call')}, so Hearsay could"
@@ -245,12 +258,13 @@ def _unavailable_during_faults(faults: Sequence[FaultWindow], calls: Sequence[Op
     spans = [_Span(fault.confirmed, fault.ended - HEAL_MARGIN_NS) for fault in faults]
     tried = 0
     for call in calls:
-        for span in spans:
-            if span.start_ns <= call.invoked <= span.end_ns:
-                if isinstance(call.outcome, Ok) and call.completed <= span.end_ns:
-                    return
-                tried += 1
-                break
+        span = next((span for span in spans if span.start_ns <= call.invoked <= span.end_ns), None)
+        if span is None:
+            continue
+        if isinstance(call.outcome, Ok) and call.completed <= span.end_ns:
+            return
+        tried += 1
+
     if tried:
         yield (
             f"no call succeeded while a fault was active ({format_count(tried, 'call')} tried), so"

@@ -35,14 +35,14 @@ from hearsay.histories.journal.messages import FILE_BYTES_MAX, read_counts, read
 from hearsay.histories.journal.pairing import history_of
 from hearsay.options.options import RunOptions
 from hearsay.options.system_table import SYSTEMS
-from hearsay.store.project import resolve_for_looking
+from hearsay.store.project import WITHOUT_WORKLOAD, resolve_for_looking
 from hearsay.store.record import RunRecord
 from hearsay.store.store import RunDirectory
 
 T = TypeVar("T")
 
 INSPECTOR_TIMEOUT_S: Final = 120.0
-"""One call of a user's inspector hangs if it takes longer than this."""
+"""One call of a user's inspector hangs if it takes longer than this; a guess."""
 
 
 class Inspector:
@@ -96,8 +96,7 @@ class Inspector:
         by_faults = diagnose_by_faults(self.history, anomaly, self._node_states.describe)
         lost = lost_addition(self.history, anomaly)
         path = RunDirectory(self.directory).messages
-        # A diagnosis by messages needs all of them, and later ones are missing from a full file.
-        if lost and read_counts(path) and path.stat().st_size < FILE_BYTES_MAX:
+        if lost and _has_all_messages(path):
             return diagnose_by_messages(self.history, lost, read_messages(path), by_faults)
         return by_faults
 
@@ -145,6 +144,11 @@ class Inspector:
         )
 
 
+def _has_all_messages(path: Path) -> bool:
+    """Return whether the run has recorded messages, and none is missing since the file was full."""
+    return bool(read_counts(path)) and path.stat().st_size < FILE_BYTES_MAX
+
+
 def load_inspector(
     run: RunDirectory, record: RunRecord, events: Sequence[Event], history: History
 ) -> Inspector:
@@ -156,22 +160,24 @@ def load_inspector(
 
 
 def read_traces(run: RunDirectory, journal: Journal) -> Mapping[str, Sequence[NodeEvent]]:
-    """Return the traces of a run for display.  Unless it has some, this imports no inspector.
+    """Return the traces of a run for display.
+
+    Partial traces are read directly.  Complete ones need the run's inspector, which is imported.
 
     Raises:
         BadInput: ``run.json`` is broken, or a user's inspector cannot be loaded or fails.
         HistoryError: A trace or the journal is unreadable or malformed.
     """
-    if not run.traces():
+    if not run.complete_traces():
         return read_run_traces(run, run.read_record(), journal.events).events()
-    run = resolve_for_looking(run, {"workload_place": None})
+    run = resolve_for_looking(run, WITHOUT_WORKLOAD)
     inspector = load_inspector(run, run.read_record(), journal.events, history_of(journal))
     return call_inspector(inspector.traces, returns=Mapping, value_type=Sequence)
 
 
 def read_messages_near(run: RunDirectory, journal: Journal, at_ns: int) -> Messages:
-    """Return the messages near ``at_ns`` if the run has traces; for errors see ``read_traces``."""
-    if not run.traces():
+    """Return the messages near ``at_ns`` if the run has complete traces; raise as they do."""
+    if not run.complete_traces():
         return NO_MESSAGES
     try:
         run = resolve_for_looking(run)

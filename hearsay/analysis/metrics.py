@@ -25,7 +25,7 @@ if TYPE_CHECKING:
     from hearsay.workloads.base import Workload
 
 METRICS_MAX: Final = 100
-"""Only this many metrics are taken from a workload, which may yield them without end."""
+"""A workload may yield metrics without end, so only this many are taken; a guess."""
 
 
 def metrics_of(

@@ -8,8 +8,9 @@ from hearsay.base.wall_clock import deadline_after
 from hearsay.checker.interface.base import Budget, Deadline
 
 CHECK_SECONDS: Final = 300.0
+"""By default, a check that takes longer is inconclusive; a guess."""
 EVIDENCE_SECONDS: Final = 10.0
-"""The time for making the evidence of a violation smaller, once the verdict is certain."""
+"""The time for making the evidence of a violation smaller, once the verdict is certain; a guess."""
 
 
 class CheckProgress:

@@ -41,15 +41,26 @@ NO_INVARIANT_WARNING: Final = (
 )
 
 _MARGIN_NS: Final = 600 * SECOND
-"""A time further than this from the run is on another clock, and is ignored."""
+"""A time further than this from the run is on another clock, and is ignored; a guess."""
 
 _WALL_CLOCK_MIN_NS: Final = 10**18
 """This is the year 2001.  No machine has been up that long, so a later time is no monotonic one."""
 
+_EFFECTS_OF_CUSTOM_FAULT: Final = Effect.LOSES_DATA | Effect.CHANGES_MEMBERS
+"""A user's own fault may do anything to a disk or to the members, but not to Linux's clock."""
+
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class NodeTraces:
-    """The arguments of ``record_partial_traces``, and remarks on what was left out."""
+    """The partial traces of all nodes, and what the checks of the invariants may assume of them.
+
+    Attributes:
+        warnings: Remarks on what was left out.
+        reports_restarts: Whether each restart of a node shows in its trace.
+        may_lose_state: The nodes whose disks a fault may have changed.
+        is_reconfigured: Whether a fault may have changed the members.
+        on_one_clock: The nodes whose times can be compared.
+    """
 
     steps: Mapping[str, Sequence[PartialEvent]]
     warnings: tuple[str, ...] = ()
@@ -104,37 +115,41 @@ def read_run_traces(run: RunDirectory, record: RunRecord, events: Sequence[Event
         return at_ns if -_MARGIN_NS < at_ns < end_ns + _MARGIN_NS else None
 
     traces = {n: read_partial_trace(path, n) for n, path in files.items() if n not in changed}
-    lost = [
+    changed_warnings = [
         f"the trace of {node} was changed or lost after the run, so it is left out"
         for node in changed
     ]
-    silent = _missing_trace_warnings([node for node in nodes if node not in changed], traces)
+    missing_warnings = _missing_trace_warnings(
+        [node for node in nodes if node not in changed], traces
+    )
     faults = [event for event in without_calls(events) if isinstance(event, FaultBegan)]
 
     def hit_by(effect: Effect) -> set[str]:
-        """Return the nodes of the faults with ``effect``."""
-        # A user's own fault may do anything to a disk or to the members, but not to Linux's clock.
-        own = Effect.LOSES_DATA | Effect.CHANGES_MEMBERS
-        matching = (fault for fault in faults if effect & effects_of(fault.kind, own))
+        """Return the nodes of the faults with ``effect``; one that names none counts for all."""
+        matching = (
+            fault for fault in faults if effect & effects_of(fault.kind, _EFFECTS_OF_CUSTOM_FAULT)
+        )
         return {node for fault in matching for node in fault.nodes or nodes}
 
     steps = _map_times(traces, to_journal_time)
     # A node on another machine shows itself by a trace that does not begin when the nodes start.
     ready_ns = main_phase_start_ns(events)
-    local = {node for node, at_ns in _first_times(steps).items() if 0 <= at_ns <= ready_ns}
+    on_this_machine = {
+        node for node, at_ns in _first_times(steps).items() if 0 <= at_ns <= ready_ns
+    }
     return NodeTraces(
         steps=dict.fromkeys(nodes, ()) | steps,
         # Hearsay has killed the nodes itself, so torn lines are expected.
         warnings=(
-            *lost,
+            *changed_warnings,
             *_unknown_field_warnings(traces),
-            *silent,
+            *missing_warnings,
         ),
         reports_restarts=True,
         may_lose_state=hit_by(Effect.LOSES_DATA | Effect.CHANGES_MEMBERS),
         is_reconfigured=bool(hit_by(Effect.CHANGES_MEMBERS)),
         # A clock keeps what it has gained or lost, even after its fault is undone.
-        on_one_clock=local - hit_by(Effect.SHIFTS_CLOCK),
+        on_one_clock=on_this_machine - hit_by(Effect.SHIFTS_CLOCK),
     )
 
 
@@ -145,28 +160,37 @@ def read_trace_files(files: Mapping[str, Path]) -> NodeTraces:
     origin = min((step.at for step in steps if step.at is not None), default=0)
 
     named = {str(member) for step in steps for member in step.members or step.voters or ()}
-    # Members may go by other names than their files.
+    # A member without a file counts as a node, unless members go by other names than their files.
     uses_file_names = not named.isdisjoint(traces)
-    nodes = sorted(named | traces.keys() if uses_file_names else traces, key=natural_key)
+    nodes = sorted({*traces, *named} if uses_file_names else traces, key=natural_key)
     torn = (
         f"{trace.file}: line {line} is incomplete and was left out"
         for trace in traces.values()
         for line in trace.torn_lines
     )
 
-    # The monotonic clocks of two machines differ by the time between their boots.  One trace then
-    # seems to begin only after the nodes have begun to vote and to commit.
     timed = _map_times(traces, lambda at_ns: at_ns - origin)
-    last_start = max(_first_times(timed).values(), default=0)
-    is_one_clock = origin < _WALL_CLOCK_MIN_NS and all(
-        step.at is None or step.at - origin >= last_start
-        for step in steps
-        if step.type in ("vote_told", "position_told", "committed") or step.role == LEADER
-    )
+    is_monotonic = origin < _WALL_CLOCK_MIN_NS  # Wall clocks may jump, so they order nothing.
+    is_one_clock = is_monotonic and _begin_together(timed)
     return NodeTraces(
         steps=dict.fromkeys(nodes, ()) | timed,
         on_one_clock=nodes if is_one_clock else (),
         warnings=(*torn, *_unknown_field_warnings(traces), *_missing_trace_warnings(nodes, traces)),
+    )
+
+
+def _begin_together(traces: Mapping[str, Sequence[PartialEvent]]) -> bool:
+    """Return whether all traces have begun by the first event that takes several nodes.
+
+    The monotonic clocks of two machines differ by the time between their boots.  One trace then
+    seems to begin only after the nodes have begun to vote and to commit.
+    """
+    last_start = max(_first_times(traces).values(), default=0)
+    return all(
+        step.at is None or step.at >= last_start
+        for steps in traces.values()
+        for step in steps
+        if step.type in ("vote_told", "position_told", "committed") or step.role == LEADER
     )
 
 

@@ -21,7 +21,8 @@ from hearsay.workloads.base import Workload
 from hearsay.workloads.catalogue import independent_copy, is_stock, options
 
 _DIGEST: Final = "digest:"
-_MISSING: Final = object()
+_NO_ATTRIBUTE: Final = object()
+_NO_LITERAL: Final = object()
 
 
 def state_of(workload: Workload) -> dict[str, str]:
@@ -37,27 +38,29 @@ def state_of(workload: Workload) -> dict[str, str]:
         )
         names = sorted(name for name in own if not name.startswith("__"))
 
-    values = ((name, getattr_static(workload, name, _MISSING)) for name in names)
-    # A checker may reach an attribute of the class without ``self``, so that cannot be restored.
-    return {
-        name: _describe(value) if name in vars(workload) else _digest(value)
-        for name, value in values
-        if not _is_code(value)
-    }
+    state = {}
+    for name in names:
+        value = getattr_static(workload, name, _NO_ATTRIBUTE)
+        if _is_code(value):
+            continue
+        # An attribute of the class cannot be restored, since a checker may reach it without
+        # ``self``.  It can only be compared.
+        state[name] = _literal_or_digest(value) if name in vars(workload) else _digest(value)
+    return state
 
 
-def changed_state(workload: Workload, before: Mapping[str, str]) -> dict[str, str]:
-    """Return what a run may have changed in ``before``, which ``state_of`` gave at its start."""
-    changed = {}
+def state_to_record(workload: Workload, before: Mapping[str, str]) -> dict[str, str]:
+    """Return the state for the journal; ``before`` is what ``state_of`` gave before the run."""
+    recorded = {}
     for name, text in state_of(workload).items():
         if not text.startswith(_DIGEST):
             # A literal is always kept, because an earlier run with the same object may have left
             # the very values that this one sets.
-            changed[name] = text
+            recorded[name] = text
         elif text != before.get(name) and workload.checkers:
             # A digest cannot restore the value.  It only lets a later check notice that it differs.
-            changed[name] = text
-    return changed
+            recorded[name] = text
+    return recorded
 
 
 def with_recorded_state(workload: Workload, events: Iterable[Event]) -> Workload:
@@ -72,13 +75,13 @@ def with_recorded_state(workload: Workload, events: Iterable[Event]) -> Workload
 
     present = state_of(workload)
     names = recorded if workload.checker_state is None else workload.checker_state
-    lacking = [name for name in names if name in recorded and present.get(name) != recorded[name]]
-    if not lacking:
+    differing = [name for name in names if name in recorded and present.get(name) != recorded[name]]
+    if not differing:
         return workload
 
     workload = independent_copy(workload)
-    for name in lacking:
-        if (value := _parse(recorded[name])) is _MISSING:
+    for name in differing:
+        if (value := _parse(recorded[name])) is _NO_LITERAL:
             raise BadInput(
                 f"the run has changed self.{name} of the workload {workload.name}, which Hearsay"
                 " cannot restore; if no checker uses it, list the attributes that they do use in"
@@ -93,7 +96,7 @@ def _is_code(value: object) -> bool:
     return any(map(callable, value)) if isinstance(value, tuple | list) else callable(value)
 
 
-def _describe(value: object) -> str:
+def _literal_or_digest(value: object) -> str:
     # A defaultdict or a Counter must not come back as a plain dict, so it gets a digest, too.
     with suppress(Exception):  # The user's ``repr`` and ``==`` may raise anything.
         if _parse(text := repr(value)) == value:
@@ -110,8 +113,8 @@ def _digest(value: object) -> str:
 
 
 def _parse(text: str) -> object:
-    """Return the value of a Python literal, or ``_MISSING``.  This executes no code."""
+    """Return the value of a Python literal, or ``_NO_LITERAL``.  This executes no code."""
     try:
         return ast.literal_eval(text)
     except (ValueError, TypeError, SyntaxError, RecursionError):
-        return _MISSING
+        return _NO_LITERAL

@@ -36,7 +36,7 @@ from hearsay.base.errors import BadInput, BadOption, ReportError
 from hearsay.base.files import confined, write_atomically
 from hearsay.base.loading import import_path_of, instance_of
 from hearsay.base.spelling import not_one_of
-from hearsay.checker.interface.base import Budget, Checker
+from hearsay.checker.interface.base import Budget, Checker, Deadline
 from hearsay.checker.interface.function_checker import CheckerFunction, is_checker
 from hearsay.checker.interface.model import Model
 from hearsay.checker.linearizability.weaker.conditions import WeakerChecker
@@ -204,20 +204,25 @@ def check(
     )
     requested = _with_workload(requested, workload)
     progress = progress or CheckProgress()
-    limits = budget_of(seconds, progress)
+    check_budget = budget_of(seconds, progress)
     source = _source_of(history, Path(store))
-    if system is not None and not isinstance(source, str):
+    if system is not None and not isinstance(source, _RunName):
         raise BadOption("--system", "it works only for a stored run")
 
-    node_verdicts: Mapping[str, Verdict] = {}
-    if isinstance(source, str):  # It names a stored run.
+    has_history_options = requested != DEFAULT_CHECK_OPTIONS or bool(time_unit or rename or draw)
+    run_verdicts: Mapping[str, Verdict] = {}
+    if isinstance(source, _RunName):
         from hearsay.store.store import RunStore
-        from hearsay.worlds.run_result import analyze_run, node_verdicts_of, user_workload_of
+        from hearsay.worlds.run_result import (
+            analyze_run,
+            user_workload_of,
+            verdicts_without_workload,
+        )
 
         runs = RunStore(Path(store))
-        run = _with_system(runs.find(source), system, requested)
-        if requested == DEFAULT_CHECK_OPTIONS and not (format or time_unit or rename or draw):
-            run_result = analyze_run(runs, run, limits, save=report is not False)
+        run = _with_system(runs.find(source.name), system, requested)
+        if not has_history_options and not format:
+            run_result = analyze_run(runs, run, check_budget, save=report is not False)
             if isinstance(report, str | PathLike):
                 return _with_report(run_result, report)
             return run_result
@@ -227,14 +232,14 @@ def check(
             requested = _with_workload(requested, user_workload_of(run))
         # Whatever is asked of the history, the invariants of the nodes must hold too.
         source = run.journal
-        node_verdicts = node_verdicts_of(run, limits)
+        run_verdicts = verdicts_without_workload(run, check_budget)
 
     if isinstance(source, Path) and find_traces(source):
         from hearsay.api.check_traces import check_trace_directory
 
-        if requested != DEFAULT_CHECK_OPTIONS or format in FORMATS or time_unit or rename or draw:
+        if has_history_options or format in FORMATS:
             raise BadInput(f"{source} holds traces; options for histories do not apply")
-        result = check_trace_directory(source, limits, are_complete=format == COMPLETE_TRACES)
+        result = check_trace_directory(source, check_budget, are_complete=format == COMPLETE_TRACES)
         return _maybe_write_report(replace(result, command=command), report, source)
     if format == COMPLETE_TRACES:
         raise BadOption("--format", f"{format} needs a directory with the trace of each node")
@@ -242,13 +247,13 @@ def check(
     result = _check_operations(
         source,
         requested,
-        limits,
+        check_budget,
         progress,
         file_format=format,
         time_unit=time_unit,
         rename=rename or {},
         draw=draw,
-        node_verdicts=node_verdicts,
+        run_verdicts=run_verdicts,
     )
     path = source if isinstance(source, Path) else Path("history")
     return _maybe_write_report(replace(result, command=command), report, path)
@@ -257,16 +262,19 @@ def check(
 def _check_operations(
     source: Path | History | Sequence[object],
     requested: CheckOptions,
-    limits: Budget,
+    budget: Budget,
     progress: CheckProgress,
     *,
     file_format: str | None,
     time_unit: str | None,
     rename: Mapping[str, str],
     draw: str | PathLike[str] | None,
-    node_verdicts: Mapping[str, Verdict],
+    run_verdicts: Mapping[str, Verdict],
 ) -> Result:
-    """Read and check a file or operations in memory; add ``node_verdicts`` to the result."""
+    """Read and check a file or operations in memory.
+
+    If the file is a stored run's journal, ``run_verdicts`` has what the run's other files show.
+    """
     name = display_name(source) if isinstance(source, Path) else "history"
     with _open_source(source, requested, file_format, progress) as (spec, read):
         _refuse_ineffective(requested, spec, has_drawings=draw is not None)
@@ -277,24 +285,24 @@ def _check_operations(
         spec = _with_recorded_state(spec, requested, parsed.events)
 
     progress.on_check(len(parsed.history.ops))
-    limits = replace(limits, bytes_max=limits.bytes_max // requested.jobs)
-    result = _check_nil_readings(name, parsed, requested, spec, limits)
+    budget = replace(budget, bytes_max=budget.bytes_max // requested.jobs)
+    result = _check_nil_readings(name, parsed, requested, spec, budget)
     if spec.is_default and not result and has_versioned_puts(parsed.history):
         raise BadInput(f"{name}: {_NO_REGISTER}; it fits --model versioned-kv")
-    skipped = _skipped_warnings(parsed.events, spec, has_files=bool(node_verdicts))
-    result = replace(
-        result,
-        verdicts={**result.verdicts, **node_verdicts},
-        warnings=(*result.warnings, *skipped),
-    )
+    skipped = _skipped_warnings(parsed.events, spec, has_files=bool(run_verdicts))
+    verdicts = {**result.verdicts, **run_verdicts}
+    if "limits" in result.verdicts:
+        # ``run_verdicts`` goes by the limits that the run had, and the user may have changed them.
+        verdicts["limits"] = result.verdicts["limits"]
+    result = replace(result, verdicts=verdicts, warnings=(*result.warnings, *skipped))
 
     # A program may have written Ok((5,)) for Ok(5).  No model finds such a history valid, but a
     # workload may: that of unique IDs does.
-    has_outcomes = not isinstance(source, Path) and parsed.format != "dicts"
-    if has_outcomes and (spec.workload or not result):
+    has_handwritten_outcomes = not isinstance(source, Path) and parsed.format != "dicts"
+    if has_handwritten_outcomes and (spec.workload or not result):
         _reject_wrapped_values(parsed.history, spec)
     if draw is not None:
-        _draw_cycles(spec, result.history, replace(limits, on_violation=None), Path(draw))
+        _draw_cycles(spec, result.history, replace(budget, on_violation=None), Path(draw))
     return result
 
 
@@ -313,7 +321,9 @@ def _open_source(
     elif file_format is not None:
         raise BadOption("--format", "it only applies to files; leave it out")
     else:
-        spec = check_spec_of(requested, None if are_jepsen_entries(source) else JournalHeader())
+        # Without a header, a history is checked by the rules of the tool that wrote it.
+        header = None if are_jepsen_entries(source) else JournalHeader()
+        spec = check_spec_of(requested, header)
         yield spec, partial(read_items, source)
 
 
@@ -360,10 +370,10 @@ def _with_system(run: RunDirectory, system: str | None, requested: CheckOptions)
     if system is None:
         return run
     from hearsay.planning.system_file import code_overrides
-    from hearsay.store.project import resolve_for_looking
+    from hearsay.store.project import WITHOUT_WORKLOAD, resolve_for_looking
 
     # A model or workload that the user names replaces the run's own, which is then never loaded.
-    unused = {"workload_place": None} if requested.model or requested.workload else {}
+    unused = WITHOUT_WORKLOAD if requested.model or requested.workload else {}
     return resolve_for_looking(run, {**code_overrides(system, run), **unused})
 
 
@@ -437,10 +447,14 @@ def _encode_initial(initial: object) -> str | None:
         raise BadOption("--initial", str(error)) from error
 
 
-def _source_of(history: object, store: Path) -> Path | str | History | Sequence[object]:
+class _RunName(msgspec.Struct, frozen=True):
+    name: str
+
+
+def _source_of(history: object, store: Path) -> Path | _RunName | History | Sequence[object]:
     """Return the file, the name of the run, or the operations that ``history`` stands for."""
     if isinstance(history, str | PathLike):
-        return history_file(str(history), store) or str(history)
+        return history_file(str(history), store) or _RunName(str(history))
     if isinstance(history, History):
         return history
     if isinstance(history, Mapping | bytes) or not isinstance(history, Iterable):
@@ -498,19 +512,19 @@ def _reject_wrapped_values(history: History, spec: CheckSpec) -> None:
 
     shapes = shapes_of(spec.workload.answers) if spec.workload else {}
     initial_values = spec.initial.values() if isinstance(spec.initial, Mapping) else [spec.initial]
-    # Lists may come from elsewhere than the calls; and the appends of a text make none.
-    has_lists = spec.user_model or any(isinstance(value, tuple) for value in initial_values)
+    # A user's model or an initial value may hold lists that no call has sent.
+    has_other_lists = spec.user_model or any(isinstance(value, tuple) for value in initial_values)
     is_text = any(isinstance(getattr(checker, "model", None), Text) for checker in spec.checkers)
 
     # ``Ok((5,))`` is right if the call returns a list with one element.  So it counts as a mistake
     # only if no such list can exist, to judge by the values that were sent.
-    def first_wrapped(evidence: Iterable[Op]) -> tuple[Op, Ok] | None:
-        """Return the first wrapped answer, given the kinds of values that ``evidence`` sends."""
-        if is_text:
+    def first_wrapped(senders: Iterable[Op]) -> tuple[Op, Ok] | None:
+        """Return the first answer that must be wrapped, if only ``senders`` sent values."""
+        if is_text:  # Appends to a text never make a list.
             sent = {SentValue.SCALAR}
         else:
-            sent = {kind for op in evidence for kind in sent_value_kinds(op.call)}
-        if has_lists:
+            sent = {kind for op in senders for kind in sent_value_kinds(op.call)}
+        if has_other_lists:
             sent.add(SentValue.OTHER)
 
         for op in history.ops:
@@ -543,27 +557,32 @@ def _check_nil_readings(
     counted = replace(parsed, history=history, left_out=left_out, alternatives=tuple(others))
     # A file that is valid with these reads is valid without them, so one check is mostly enough.
     # A violation that it finds is never shown, and so gets no time for a smaller proof.
-    hasty = replace(budget, on_violation=lambda: lambda: True)  # A deadline that has passed.
-    if strict := _check_alternatives(path, counted, requested, spec, hasty):
-        return strict
-    result = _check_alternatives(path, parsed, requested, spec, budget)
-    if not result:  # It is not valid even without these reads.
-        return result
+    without_shrinking = replace(budget, on_violation=_passed_deadline)
+    with_nil = _check_alternatives(path, counted, requested, spec, without_shrinking)
+    if with_nil:  # It is valid.
+        return with_nil
+    without_nil = _check_alternatives(path, parsed, requested, spec, budget)
+    if not without_nil:  # It is not valid even without these reads.
+        return without_nil
 
     # One initial value for all keys may be a mere default, as in Knossos's own histories: they are
     # checked from 0, but the store answered nil until the first write.  Nothing vanished there.
     has_default = spec.initial is not None and not isinstance(spec.initial, Mapping)
     from_empty = replace(spec, initial=None)
-    if has_default and _check_alternatives(path, counted, requested, from_empty, hasty):
-        return result
+    if has_default and _check_alternatives(path, counted, requested, from_empty, without_shrinking):
+        return without_nil
 
     detail = (
         'the history is valid if its reads of null or "key does not exist" are ignored, but'
-        f" {strict.word} if they count; add --nil-reads {ABSENT} if they mean that the key was"
+        f" {with_nil.word} if they count; add --nil-reads {ABSENT} if they mean that the key was"
         f" absent, or --nil-reads {IGNORED} if they carry no information"
     )
     undecided = Inconclusive(Cause.INCOMPLETE_EVIDENCE, detail)
-    return replace(result, verdicts={**result.verdicts, "nil-reads": undecided})
+    return replace(without_nil, verdicts={**without_nil.verdicts, "nil-reads": undecided})
+
+
+def _passed_deadline() -> Deadline:
+    return lambda: True
 
 
 def _check_alternatives(
@@ -576,7 +595,7 @@ def _check_alternatives(
             break
         other = replace(parsed, history=history, left_out=left_out)
         result = _check_history(path, other, requested, spec, budget)
-        if result.word != "invalid":
+        if not isinstance(combine(result.verdicts.values()), Invalid):
             best = result
     return best
 
@@ -584,6 +603,7 @@ def _check_alternatives(
 def _check_history(
     path: str, parsed: ParsedHistory, requested: CheckOptions, spec: CheckSpec, budget: Budget
 ) -> Result:
+    # A bound on staleness is in seconds, so the verdict depends on the unit that we assume.
     if requested.staleness_max_seconds is not None and parsed.timed and not parsed.time_unit:
         parsed = replace(parsed, notes=(*parsed.notes, unit_note("ns")))
 
@@ -631,21 +651,24 @@ def _configuration(path: str, parsed: ParsedHistory, spec: CheckSpec) -> dict[st
 def _verdicts(
     path: str, parsed: ParsedHistory, evidence: Evidence, spec: CheckSpec, budget: Budget
 ) -> dict[str, Verdict]:
-    history, reason = evidence.history, ""
-    verdicts = run_checks(evidence, budget) if parsed.history.ops else {}
-    if not parsed.history.ops:
-        reason = f"{path} holds no operations"
-    elif history is not parsed.history and not isinstance(combine(verdicts.values()), Invalid):
-        # An initial state was added, and that may be all that the reads have seen.
-        reason = _why_nothing_to_check(parsed.history, spec)
-    if reason:
+    def nothing_to_check(reason: str) -> dict[str, Verdict]:
         nothing = {spec.checkers[0].name: Inconclusive(Cause.NOTHING_TO_CHECK, reason)}
         return {**nothing, **run_checks(replace(evidence, checkers=(), limits=()), budget)}
 
-    if spec.is_run and isinstance(combine(verdicts.values()), Invalid):
+    if not parsed.history.ops:
+        return nothing_to_check(f"{path} holds no operations")
+
+    verdicts = run_checks(evidence, budget)
+    is_invalid = isinstance(combine(verdicts.values()), Invalid)
+    # If an initial state was added, that may be all that the reads have seen.
+    has_added_state = evidence.history is not parsed.history
+    if has_added_state and not is_invalid and (why := _why_nothing_to_check(parsed.history, spec)):
+        return nothing_to_check(why)
+
+    if spec.is_run and is_invalid:
         from hearsay.analysis.diagnosis.diagnosis import add_diagnoses, diagnose_by_faults
 
-        diagnose = partial(diagnose_by_faults, history)
+        diagnose = partial(diagnose_by_faults, evidence.history)
         verdicts = {name: add_diagnoses(verdict, diagnose) for name, verdict in verdicts.items()}
     return {name: with_left_out(verdict, parsed.left_out) for name, verdict in verdicts.items()}
 

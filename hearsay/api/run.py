@@ -150,11 +150,12 @@ def live_options_of(
         BadInput: An option is wrong, or the user's code cannot be loaded.
     """
     workload = raw_options.get("workload")
-    raw_options = _with_names(system, raw_options)
-    given = parse_options(with_defaults(raw_options, objects), objects)
+    named = _with_names(system, raw_options)
+    given = parse_options(with_defaults(named, objects), objects)
     refuse_ineffective(given)
 
-    # The command may name only the class of an object, so it must state what the object has set.
+    # The printed command that repeats ``run(Store(quorum=1))`` may name only the class ``Store``.
+    # So it also needs ``--set quorum=1``.
     if isinstance(system, System):
         settings = {name: str(value) for name, value in _instance_options(system, System)}
         given["settings"] = settings | given.get("settings", {})
@@ -162,8 +163,8 @@ def live_options_of(
         instance_options = dict(_instance_options(workload, Workload))
         given["workload_options"] = instance_options | given.get("workload_options", {})
     if given.get("deterministic"):
-        _require_importable(system, System, raw_options["system"])
-        _require_importable(workload, Workload, raw_options["workload"])
+        _require_importable(system, System, named["system"])
+        _require_importable(workload, Workload, named["workload"])
     return given
 
 
@@ -201,9 +202,12 @@ def _require_importable(given: object, base: type, import_path: str | None) -> N
 
 
 def _instance_options(owner: object, base: type) -> Iterator[tuple[str, Setting]]:
-    """Yield the options that are set on an instance, if ``NAME=VALUE`` gives the same value."""
+    """Yield the options that are set on the instance itself, if ``NAME=VALUE`` can express them."""
     values = getattr(owner, "__dict__", {})
     for option in options_of(owner, base):
-        with suppress(BadSetting, KeyError):
-            if option.parse(option.default) == values[option.attribute]:
-                yield option.name, option.default
+        if option.attribute not in values:
+            continue
+        setting = option.default  # For an instance, that is its present value.
+        with suppress(BadSetting):
+            if option.parse(setting) == values[option.attribute]:
+                yield option.name, setting

@@ -4,13 +4,13 @@ from __future__ import annotations
 
 import fcntl
 import os
-import select
 import stat
+import time
 from collections.abc import Iterator
 from contextlib import ExitStack, contextmanager, suppress
 from hashlib import blake2b
 from pathlib import Path
-from typing import Final
+from typing import IO, Final
 from zlib import crc32
 
 from hearsay.base.files import write_atomically
@@ -22,7 +22,8 @@ _SOURCES: Final = ("base", "checker", "histories")
 """The folders from which JIT functions can take code and constants."""
 _NUMBAS_FILES: Final = "*/*.nb[ci]"
 _LOCK_TIMEOUT_S: Final = 120.0
-"""A process that holds the lock for longer has probably been stopped."""
+"""A process that holds the lock for longer has probably been stopped; a guess."""
+_LOCK_RETRY_S: Final = 0.05
 
 
 def cache_dir() -> Path | None:
@@ -71,17 +72,26 @@ def _ensure_private_dir(folder: Path) -> bool:
 
 @contextmanager
 def cache_lock(folder: Path | None) -> Iterator[None]:
-    """Keep other processes out of the cache, because numba can mix up what two write at once."""
-    deadline_s = monotonic_seconds() + _LOCK_TIMEOUT_S
+    """Keep other processes out of the cache, because numba can mix up what two write at once.
+
+    If the lock cannot be had in time, or at all, go on without it.
+    """
     with ExitStack() as held:
-        with suppress(OSError):  # Somebody has removed the folder, or it knows no locks.
-            lock = folder and held.enter_context((folder / "lock").open("w"))
-            while lock and monotonic_seconds() < deadline_s:
-                with suppress(BlockingIOError):
-                    fcntl.flock(lock, fcntl.LOCK_EX | fcntl.LOCK_NB)
-                    break
-                select.select([], [], [], 0.05)  # This is a sleep of 50 ms.
+        if folder is not None:
+            with suppress(OSError):  # Somebody has removed the folder, or it knows no locks.
+                _await_lock(held.enter_context((folder / "lock").open("w")))
         yield
+
+
+def _await_lock(file: IO[str]) -> None:
+    deadline_s = monotonic_seconds() + _LOCK_TIMEOUT_S
+    while monotonic_seconds() < deadline_s:
+        try:
+            fcntl.flock(file, fcntl.LOCK_EX | fcntl.LOCK_NB)
+        except BlockingIOError:
+            time.sleep(_LOCK_RETRY_S)  # noqa: TID251  A blocking ``flock`` has no time-out.
+        else:
+            return
 
 
 @contextmanager

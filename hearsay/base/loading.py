@@ -8,7 +8,6 @@ import linecache
 import re
 import sys
 import traceback
-from collections.abc import Iterator
 from importlib.machinery import PathFinder
 from inspect import currentframe
 from os import PathLike, fspath
@@ -23,6 +22,7 @@ from hearsay.base.user_errors import UserException, call_with_timeout
 Kind = TypeVar("Kind")
 
 IMPORT_TIMEOUT_S: Final = 30.0
+"""A user's import or constructor hangs if it takes longer than this; a guess."""
 
 
 def is_import_path(text: str) -> bool:
@@ -127,49 +127,39 @@ def import_path_of(value: object, kind: type, option: str) -> str | None:
 
 
 def _variable_of(value: object, cls: type) -> tuple[dict[str, Any], str]:
-    """Return the globals and the name of a variable that holds ``value``, or else its class."""
-    for scope in _scopes(cls):
+    """Return the globals and the name of a variable that holds ``value``.
+
+    Look in the module of its class, and then in those of the callers.  If no variable holds it,
+    return that module and the name of the class.
+    """
+    module = sys.modules.get(cls.__module__)
+    module_scope = dict(vars(module)) if module else {"__name__": cls.__module__}
+    caller_scopes = (dict(frame.f_globals) for frame, _ in traceback.walk_stack(currentframe()))
+    for scope in (module_scope, *caller_scopes):
         for name, held in scope.items():
             if held is value and _is_importable(scope, name):
                 return scope, name
-    return next(_scopes(cls)), cls.__name__
+    return module_scope, cls.__name__
 
 
 def _is_importable(scope: dict[str, Any], name: str) -> bool:
-    """Return whether importing the module sets a variable; ``if __name__ == ...`` hides some."""
+    """Return whether importing the module that has these globals sets the variable ``name``."""
     if scope.get("__name__") != "__main__" or "__file__" not in scope:
-        # This is an ordinary module, or a notebook. Any of its public variables will do.
+        # This is an ordinary module, or a notebook.  Any of its public variables will do.
         return not name.startswith("_")
+
+    # In a script, the lines under ``if __name__ == ...`` do not count, and those are indented.
     lines = linecache.getlines(scope["__file__"])
     return any(re.match(rf"(class )?{name}\b", line) for line in lines)
 
 
-def _scopes(cls: type) -> Iterator[dict[str, Any]]:
-    """Yield the globals of the module of a class, and then those of the callers."""
-    module = sys.modules.get(cls.__module__)
-    yield dict(vars(module)) if module else {"__name__": cls.__module__}
-    yield from (dict(frame.f_globals) for frame, _ in traceback.walk_stack(currentframe()))
-
-
 def _import_source(source: str) -> ModuleType:
-    """Import the file or module ``source``; it is run only once, however often it is imported.
-
-    The user's code can import modules from its own folder.  It can also import them from the
-    current directory, but only if ``source`` lies below that: an unrelated directory may hold a
-    stranger's files.  Both are searched last, so that a user's file never hides a package:
-    ``redis.py`` can import the driver ``redis``.
-    """
-    path = Path(source).resolve()
-    if users := [file for file in files_of(source) if not _is_hearsay_file(file)]:
-        folders = [path.parent] if source.endswith(".py") else []
-        if users[0].is_relative_to(Path.cwd()):
-            folders.append(Path.cwd())
-        sys.path += [
-            folder for folder in dict.fromkeys(map(str, folders)) if folder not in sys.path
-        ]
+    """Import the file or module ``source``; it is run only once, however often it is imported."""
+    _extend_search_path(source)
     if not source.endswith(".py"):
         return importlib.import_module(source)
 
+    path = Path(source).resolve()
     name = path.stem if _can_import_by_stem(path) else f"hearsay_system_{path.stem}"
     for known in (sys.modules.get(name), sys.modules.get("__main__")):
         if known is not None and Path(getattr(known, "__file__", None) or "").resolve() == path:
@@ -186,6 +176,25 @@ def _import_source(source: str) -> ModuleType:
         del sys.modules[name]
         raise
     return module
+
+
+def _extend_search_path(source: str) -> None:
+    """Let a user's code import modules from its own folder.
+
+    It can also import them from the current directory, but only if ``source`` lies below that: an
+    unrelated directory may hold a stranger's files.  Both are searched last, so that a user's file
+    never hides a package: ``redis.py`` can import the driver ``redis``.
+    """
+    user_files = [file for file in files_of(source) if not _is_hearsay_file(file)]
+    if not user_files:
+        return
+
+    folders = [Path(source).resolve().parent] if source.endswith(".py") else []
+    if user_files[0].is_relative_to(Path.cwd()):
+        folders.append(Path.cwd())
+    for folder in map(str, folders):
+        if folder not in sys.path:
+            sys.path.append(folder)
 
 
 def _can_import_by_stem(path: Path) -> bool:

@@ -15,11 +15,20 @@ from hearsay.base.names import FieldPath
 
 NUMBER_MAX: Final = 2**63 - 1
 
+# If tomllib fails without naming a line, these two find the likely one.
 _LONG_NUMBER: Final = re.compile(r"\d{100}")
 _DEEP_NESTING: Final = re.compile(r"([\[{.][^\[{.\n]*){50}")
-_SYNTAX_ERROR: Final = re.compile(r"(.*) \(at (?:line (\d+), column \d+|end of document)\)")
-_HEADER: Final = re.compile(r"\s*(\[\[?)\s*([^\[\]]+?)\s*\]\]?\s*(?:#.*)?")
-_KEY: Final = re.compile(r"""\s*((?:[\w-]+|"[^"]*"|'[^']*')(?:\s*\.\s*(?:[\w-]+|"[^"]*"))*)\s*=""")
+
+_SYNTAX_ERROR: Final = re.compile(
+    r"(?P<problem>.*) \(at (?:line (?P<line>\d+), column \d+|end of document)\)"
+)
+"""Matches tomllib's message, such as "Invalid value (at line 3, column 7)"."""
+_HEADER: Final = re.compile(r"\s*(?P<brackets>\[\[?)\s*(?P<name>[^\[\]]+?)\s*\]\]?\s*(?:#.*)?")
+"""Matches a line such as ``[budget]`` or ``[[fault]]  # The first.``"""
+_KEY: Final = re.compile(
+    r"""\s*(?P<name>(?:[\w-]+|"[^"]*"|'[^']*')(?:\s*\.\s*(?:[\w-]+|"[^"]*"))*)\s*="""
+)
+"""Matches the beginning of a line such as ``nodes = 3`` or ``set."log keep" = 0``."""
 
 
 class MalformedToml(ValueError):
@@ -45,9 +54,7 @@ def parse(text: str) -> dict[str, Any]:
         document = tomllib.loads(text)
         numbers = list(_numbers(document, ()))
     except tomllib.TOMLDecodeError as error:
-        location = _SYNTAX_ERROR.fullmatch(str(error))
-        line, problem = (location[2], location[1]) if location else (1, str(error))
-        raise MalformedToml(int(line or text.count("\n") + 1), (), problem) from error
+        raise _syntax_error(str(error), text) from error
     except ValueError as error:  # Python refuses numbers with thousands of digits.
         raise MalformedToml(
             _line_with(_LONG_NUMBER, text), (), "a number has too many digits to fit in 64 bits"
@@ -63,6 +70,15 @@ def parse(text: str) -> dict[str, Any]:
         if isinstance(number, float) and not isfinite(number):
             raise MalformedToml(line_of(text, field), field, f"{number} is not finite")
     return document
+
+
+def _syntax_error(message: str, text: str) -> MalformedToml:
+    found = _SYNTAX_ERROR.fullmatch(message)
+    if found is None:
+        return MalformedToml(1, (), message)
+    if found["line"] is None:  # The error is at the end of the document.
+        return MalformedToml(text.count("\n") + 1, (), found["problem"])
+    return MalformedToml(int(found["line"]), (), found["problem"])
 
 
 def _numbers(value: object, path: FieldPath) -> Iterator[tuple[FieldPath, int | float]]:
@@ -94,29 +110,29 @@ def _key_paths(text: str) -> Iterator[tuple[int, FieldPath]]:
     A line within a multi-line string may be mistaken for a header or key.
     """
     table: FieldPath = ()
-    counts: dict[FieldPath, int] = {}
+    last_index: dict[FieldPath, int] = {}
     for number, line in enumerate(text.splitlines(), start=1):
         if header := _HEADER.fullmatch(line):
-            table = _table_path(_split_key(header[2]), counts)
-            if header[1] == "[[":
-                counts[table] = counts.get(table, -1) + 1
-                table = (*table, counts[table])
+            table = _table_path(_split_key(header["name"]), last_index)
+            if header["brackets"] == "[[":
+                last_index[table] = last_index.get(table, -1) + 1
+                table = (*table, last_index[table])
             yield number, table
         elif key := _KEY.match(line):
-            yield number, (*table, *_split_key(key[1]))
+            yield number, (*table, *_split_key(key["name"]))
 
 
-def _table_path(parts: tuple[str, ...], counts: dict[FieldPath, int]) -> FieldPath:
+def _table_path(parts: tuple[str, ...], last_index: dict[FieldPath, int]) -> FieldPath:
     """Return the key path of a table header, with indexes into the arrays of tables above it.
 
     For example, ``[fault.how]`` after the third ``[[fault]]`` gives ``("fault", 2, "how")``.
-    ``counts`` has the index of the latest table in each array.
+    ``last_index`` has the index of the latest table in each array.
     """
     path: FieldPath = ()
     for index, part in enumerate(parts):
         path = (*path, part)
-        if path in counts and index < len(parts) - 1:
-            path = (*path, counts[path])
+        if path in last_index and index < len(parts) - 1:
+            path = (*path, last_index[path])
     return path
 
 

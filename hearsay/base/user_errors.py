@@ -14,16 +14,15 @@ from contextlib import contextmanager, suppress
 from pathlib import Path
 from queue import Empty, SimpleQueue
 from types import CodeType, FrameType
-from typing import Any, Final, TypeAlias, TypeVar
+from typing import Any, Final, NamedTuple, TypeVar
 
 from hearsay.base.errors import BadInput
 from hearsay.base.installation import loader_error
 
 T = TypeVar("T")
-_JobQueue: TypeAlias = SimpleQueue[tuple[Callable[[], Any], SimpleQueue[Any]] | None]
 
 _HANG_SAMPLES: Final = 20
-"""A call hangs if it is found running this many times in a row."""
+"""A call hangs if it is found running this many times in a row; a guess."""
 
 USER_ERROR_TYPES: Final = (
     TypeError,
@@ -79,23 +78,28 @@ class UserException(Exception):
     """
 
     def __init__(self, error: BaseException, location: str | None) -> None:
-        unloadable = loader_error(error)
-        # The text of a SyntaxError would repeat its location.
-        cause = error.msg if isinstance(error, SyntaxError) and location else unloadable or error
+        if isinstance(error, SyntaxError) and location:
+            cause: object = error.msg  # Its whole text would repeat the location.
+        else:
+            cause = loader_error(error) or error
         text = error_line(str(cause))
         self.message: Final = f"{type(error).__name__}: {text}" if text else type(error).__name__
         super().__init__(f"{self.message} ({location})" if location else self.message)
         self.__cause__ = error
+        self.is_user_error = _is_users_bug(error)
 
-        if unloadable is not None:  # From ctypes it is an OSError, but no node is to blame.
-            self.is_user_error = True
-        elif isinstance(error, Exception):
-            # Library errors and decoding errors may come from a bad answer, not from a user's bug.
-            is_plain = type(error).__module__ == "builtins" and not isinstance(error, UnicodeError)
-            self.is_user_error = is_plain and isinstance(error, USER_ERROR_TYPES)
-        else:
-            # By name, because asyncio is slow to import, and checking a file does not need it.
-            self.is_user_error = type(error).__name__ != "CancelledError"
+
+def _is_users_bug(error: BaseException) -> bool:
+    if loader_error(error) is not None:
+        return True  # A library is missing.  From ctypes that is an OSError, but no node's doing.
+    if not isinstance(error, Exception):
+        # By name, because asyncio is slow to import, and checking a file does not need it.
+        return type(error).__name__ != "CancelledError"
+
+    # Library errors and decoding errors may come from a bad answer, not from a user's bug.
+    if type(error).__module__ != "builtins" or isinstance(error, UnicodeError):
+        return False
+    return isinstance(error, USER_ERROR_TYPES)
 
 
 @contextmanager
@@ -122,8 +126,17 @@ def user_error_in(function: Callable[..., object], problem: str) -> UserCodeFail
 
 
 def call_with_watchdog(work: Callable[[], T], label: str, seconds: float) -> T:
-    """Do ``work`` once, as ``WatchdogThread.run`` does."""
+    """Do ``work`` in a thread; ``seconds`` limits each of its calls into user code, not the whole.
+
+    Raises as ``WatchdogThread.run`` does.
+    """
     return WatchdogThread().run(work, label, seconds)
+
+
+class _Job(NamedTuple):
+    work: Callable[[], Any]
+    results: SimpleQueue[tuple[Any, BaseException | None]]
+    """Gets a pair: what ``work`` has returned, and what it has raised."""
 
 
 class WatchdogThread:
@@ -144,7 +157,7 @@ class WatchdogThread:
             thread = self._start()
         results: SimpleQueue[tuple[T, BaseException | None]] = SimpleQueue()
         try:
-            self._jobs.put((work, results))
+            self._jobs.put(_Job(work, results))
             result, error = _wait_for(results, thread, label, seconds)
         except BaseException:
             # Interrupt the thread.  In a notebook it would spin for as long as the process lives.
@@ -158,7 +171,7 @@ class WatchdogThread:
         return result
 
     def _start(self) -> threading.Thread:
-        self._jobs: _JobQueue = SimpleQueue()
+        self._jobs: SimpleQueue[_Job | None] = SimpleQueue()
         weakref.finalize(self, self._jobs.put, None)
         self._thread = threading.Thread(
             target=_serve, args=(self._jobs,), name="user code", daemon=True
@@ -167,14 +180,14 @@ class WatchdogThread:
         return self._thread
 
 
-def _serve(jobs: _JobQueue) -> None:
-    with suppress(KeyboardInterrupt):  # Its work was given up just as that ended.
+def _serve(jobs: SimpleQueue[_Job | None]) -> None:
+    # ``WatchdogThread.run`` interrupts work that hangs, which may end just before the interrupt.
+    with suppress(KeyboardInterrupt):
         while (job := jobs.get()) is not None:
             try:
-                # The job is (work, result queue); not unpacked, so that one ``del`` frees both.
-                job[1].put((job[0](), None))
+                job.results.put((job.work(), None))
             except BaseException as error:  # noqa: BLE001  The caller's thread raises it again.
-                job[1].put((None, error))
+                job.results.put((None, error))
             del job  # It may refer to the ``WatchdogThread``.
 
 

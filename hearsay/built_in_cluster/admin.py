@@ -32,6 +32,7 @@ from hearsay.system_under_test.gossip_raft.runtime.errors import CodecError, NoA
 from hearsay.system_under_test.gossip_raft.runtime.wire.admin_client import AdminClient
 from hearsay.system_under_test.gossip_raft.runtime.wire.client import Connections, GrpcClient
 
+# A node that takes longer for each sort of request counts as not answering.  All are guesses.
 STATUS_TIMEOUT_S: Final = 0.5
 ADMINISTRATION_TIMEOUT_S: Final = 5.0
 HUGE_REQUEST_TIMEOUT: Final = Nanos(3 * SECOND)

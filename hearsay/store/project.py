@@ -29,6 +29,9 @@ _IMPORT_PATH: Final = re.compile(
     r"(?P<source>[^\0]+\.py|\w+(\.\w+)*)(?P<name>:\w+(\.workloads\[[\w-]+])?|)"
 )
 
+WITHOUT_WORKLOAD: Final[Mapping[str, object]] = {"workload_place": None}
+"""The overrides for a caller that never loads the run's workload, and so need not trust it."""
+
 
 @dataclass(frozen=True, slots=True)
 class Relocation:

@@ -162,7 +162,7 @@ class RunDirectory:
         """Return the path of the file of trace checksums (see ``trace_digests.py``)."""
         return confined(self.path / "traces.json")
 
-    def traces(self) -> dict[str, Path]:
+    def complete_traces(self) -> dict[str, Path]:
         """Return the path of each node's trace file, omitting nodes that wrote none."""
         found = self._glob_nodes("*/trace.jsonl")
         return {path.parent.name: path for path in found}

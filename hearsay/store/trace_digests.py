@@ -50,7 +50,7 @@ def modified_traces(run: RunDirectory, names: Collection[str]) -> Iterator[str]:
 
 
 def _trace_files(run: RunDirectory) -> dict[str, Path]:
-    return run.traces() | {path.name: path for path in run.partial_traces().values()}
+    return run.complete_traces() | {path.name: path for path in run.partial_traces().values()}
 
 
 def _blake2b_digest(path: Path) -> str:

@@ -173,7 +173,7 @@ def debug_lines(run: RunDirectory) -> list[str]:
     return []
 
 
-def node_verdicts_of(run: RunDirectory, budget: Budget) -> Mapping[str, Verdict]:
+def verdicts_without_workload(run: RunDirectory, budget: Budget) -> Mapping[str, Verdict]:
     """Return the verdicts on a stored run that do not depend on its workload's checkers."""
     return analyze(run, budget, with_workload=False).verdicts
 

@@ -99,13 +99,14 @@ class CheckOptions:
     @property
     def transaction_flags(self) -> tuple[str, ...]:
         """Return the names of the transaction-only options that the user has set."""
-        levels = [name for name in self.consistency_models if _is_transaction_only(name)]
-        given = {
-            f"--consistency-model {', '.join(levels)}": levels,
-            "--sequential-keys": self.sequential_keys,
-            "--linearizable-keys": self.linearizable_keys,
-        }
-        return tuple(option for option, value in given.items() if value)
+        flags = []
+        if levels := [name for name in self.consistency_models if _is_transaction_only(name)]:
+            flags.append(f"--consistency-model {', '.join(levels)}")
+        if self.sequential_keys:
+            flags.append("--sequential-keys")
+        if self.linearizable_keys:
+            flags.append("--linearizable-keys")
+        return tuple(flags)
 
 
 DEFAULT_CHECK_OPTIONS: Final = CheckOptions()
@@ -171,12 +172,12 @@ class CheckSpec:
             raise BadOption("--initial", str(error)) from error
 
 
-def check_spec_of(requested: CheckOptions, opened: JournalHeader | None = None) -> CheckSpec:
+def check_spec_of(requested: CheckOptions, header: JournalHeader | None = None) -> CheckSpec:
     """Return how to check a history, given the user's options.
 
     Args:
         requested: The options that the user typed.
-        opened: The first event of a Hearsay journal.  ``None`` for a file of another tool, which
+        header: The first event of a Hearsay journal.  ``None`` for a file of another tool, which
             is checked as that tool would check it.
 
     Raises:
@@ -184,26 +185,34 @@ def check_spec_of(requested: CheckOptions, opened: JournalHeader | None = None) 
     """
     _validate_options(requested)
     if requested.checkers:
-        return _spec_with_user_checkers(requested, opened)
+        return _spec_with_user_checkers(requested, header)
 
-    journal_workload = "" if opened is None else opened.workload
+    journal_workload = "" if header is None else header.workload
     name = requested.workload or requested.model or journal_workload or DEFAULT_MODEL
-    is_code = requested.model is not None and is_import_path(requested.model)
-    if is_code and requested.transaction_flags:
+    is_user_model = requested.model is not None and is_import_path(requested.model)
+    if is_user_model and requested.transaction_flags:
         raise BadInput(
             f"{requested.transaction_flags[0]} needs a workload of transactions, not a model"
         )
 
-    # Some names, such as "set", belong to both a model and a workload. Such a name means the
-    # workload if it came from --workload or from the journal.
-    may_be_model = requested.workload is None and (
-        requested.model is not None or not journal_workload
-    )
-    if may_be_model and (is_code or name in MODELS) and not requested.transaction_flags:
-        spec = replace(_spec_for_model(name, requested), is_default=requested.model is None)
-        # ``_spec_for_model`` has already taken a semaphore's --initial for its number of permits.
-        return spec if name == SEMAPHORE else _apply_initial(requested, spec)
-    return _apply_initial(requested, _spec_for_workload(name, requested, opened))
+    if not _means_model(name, requested, journal_workload):
+        return _with_initial_and_nil_reads(requested, _spec_for_workload(name, requested, header))
+
+    spec = replace(_spec_for_model(name, requested), is_default=requested.model is None)
+    if name == SEMAPHORE:  # ``_spec_for_model`` has taken --initial for its number of permits.
+        return spec
+    return _with_initial_and_nil_reads(requested, spec)
+
+
+def _means_model(name: str, requested: CheckOptions, journal_workload: str) -> bool:
+    """Return whether ``name`` means a model; "set", for one, is also the name of a workload."""
+    if requested.workload is not None:
+        return False
+    if requested.model is None and journal_workload:
+        return False
+    if requested.transaction_flags:
+        return False  # No model takes those, and ``_spec_for_workload`` says so.
+    return is_import_path(name) or name in MODELS
 
 
 def _validate_options(requested: CheckOptions) -> None:
@@ -218,20 +227,21 @@ def _validate_options(requested: CheckOptions) -> None:
         raise BadOption("--nil-reads", not_one_of(requested.nil_reads or "", NIL_READS))
 
 
-def _spec_with_user_checkers(requested: CheckOptions, opened: JournalHeader | None) -> CheckSpec:
+def _spec_with_user_checkers(requested: CheckOptions, header: JournalHeader | None) -> CheckSpec:
     """Return the checks of the model or workload, if there is one, and the user's own checkers."""
-    others = replace(requested, checkers=())
-    spec = CheckSpec(name="checkers", codec=UserCallCodec.of(*requested.checkers), checkers=())
-    if (opened is not None and opened.workload) or requested.model or requested.workload:
-        spec = check_spec_of(others, opened)
-    elif others != DEFAULT_CHECK_OPTIONS:
+    without_checkers = replace(requested, checkers=())
+    if (header is not None and header.workload) or requested.model or requested.workload:
+        spec = check_spec_of(without_checkers, header)
+    elif without_checkers == DEFAULT_CHECK_OPTIONS:
+        spec = CheckSpec(name="checkers", codec=UserCallCodec.of(*requested.checkers), checkers=())
+    else:
         raise BadInput("checkers: the other options only work together with a model or a workload")
 
     added = as_checkers(requested.checkers, existing=spec.checkers)
     return replace(spec, checkers=(*spec.checkers, *added))
 
 
-def _apply_initial(requested: CheckOptions, spec: CheckSpec) -> CheckSpec:
+def _with_initial_and_nil_reads(requested: CheckOptions, spec: CheckSpec) -> CheckSpec:
     """Return ``spec`` with ``--initial`` and ``--nil-reads`` applied, if they are given."""
     if requested.nil_reads == ABSENT:
         spec = replace(spec, codec=NilIsAbsent(spec.codec))
@@ -364,14 +374,14 @@ def _parallel_map(jobs: int) -> MapFn:
 
 
 def _spec_for_workload(
-    name: str, requested: CheckOptions, opened: JournalHeader | None
+    name: str, requested: CheckOptions, header: JournalHeader | None
 ) -> CheckSpec:
     # The catalogue is slow to import, and checks by model do not need it.
     from hearsay.workloads import catalogue  # noqa: PLC0415
     from hearsay.workloads.limits import limits_of  # noqa: PLC0415
 
     # The user names a workload in a file, or only the journal does, or the workload is stock.
-    import_path = None if opened is None else opened.workload_place or None
+    recorded_path = "" if header is None else header.workload_place
     if requested.workload is not None and is_import_path(name):
         from hearsay.options import workload_file  # noqa: PLC0415  Slower still.
 
@@ -380,25 +390,25 @@ def _spec_for_workload(
         else:
             workload = workload_file.validate_workload(requested.workload_object)
         alias = WorkloadAlias(workload.name)
-        is_run = opened is not None and opened.workload == workload.name
-    elif import_path is not None and requested.workload is None and requested.model is None:
+        is_run = header is not None and header.workload == workload.name
+    elif recorded_path and requested.workload is None and requested.model is None:
         raise BadInput(
             f"this journal was made with the custom workload {name}, and Hearsay never runs code"
             " just because a file names it; if you trust that code, add --workload"
-            f" {shlex.quote(import_path)}, or check the run by its name"
+            f" {shlex.quote(recorded_path)}, or check the run by its name"
         )
     else:
-        alias = resolve_alias(name, is_foreign=opened is None)
+        alias = resolve_alias(name, is_foreign=header is None)
         if alias.workload not in catalogue.WORKLOADS:
             raise _unknown_name_error(name, requested, catalogue.workload_names())
         workload = catalogue.WORKLOADS[alias.workload]
-        is_run = opened is not None and opened.workload == workload.name and import_path is None
+        is_run = header is not None and header.workload == workload.name and not recorded_path
 
     # The user's settings replace those of the run, which replace those that the alias implies.
     settings = dict(alias.settings)
-    if opened is not None and is_run:
-        settings |= opened.options
-        requested = _with_run_defaults(requested, opened)
+    if header is not None and is_run:
+        settings |= header.options
+        requested = _with_run_defaults(requested, header)
     try:
         overrides = catalogue.settings(workload, requested.options)
         for setting in overrides:
@@ -436,9 +446,9 @@ def _unknown_name_error(name: str, requested: CheckOptions, workloads: Iterable[
     return BadInput(f"{where}: {not_one_of(name, workloads)}")
 
 
-def _with_run_defaults(requested: CheckOptions, opened: JournalHeader) -> CheckOptions:
+def _with_run_defaults(requested: CheckOptions, header: JournalHeader) -> CheckOptions:
     """Return ``requested``, using the journal's consistency model as the default."""
-    models = requested.consistency_models or non_default_models(opened.consistency_model or None)
+    models = requested.consistency_models or non_default_models(header.consistency_model or None)
     return replace(requested, consistency_models=models)
 
 
@@ -460,7 +470,7 @@ def configure_checkers(
 
     ``name`` (the workload) and ``known`` (the valid conditions) are only used in error messages.
     """
-    has_adjustable = any(
+    some_checker_takes_options = any(
         checker.isolation_levels or checker.linearized_model is not None for checker in checkers
     )
     assumed = KeyAssumptions(
@@ -469,28 +479,35 @@ def configure_checkers(
 
     def configure(checker: Checker) -> Checker:
         if checker.isolation_levels:
-            levels = map(_consistency_model, requested.consistency_models)
+            levels = map(_isolation_level, requested.consistency_models)
             return checker.with_isolation(levels, assumed)
 
-        model = checker.linearized_model
-        if model is None and has_adjustable:
-            return checker  # The options are meant for another checker of this workload.
-        if requested.transaction_flags:
-            raise BadInput(
-                f"{requested.transaction_flags[0]} needs a workload of read-write transactions,"
-                f" such as --workload append, not {name}"
-            )
-        if model is None and requested.consistency_models:
+        if (model := checker.linearized_model) is not None:
+            _refuse_transaction_flags(requested, name)
+            return _condition_checker(requested, model, known)
+        if some_checker_takes_options:
+            return checker  # The options are meant for that other checker.
+
+        _refuse_transaction_flags(requested, name)
+        if requested.consistency_models:
             raise BadInput(
                 f"--workload {name} always checks its own consistency rule; leave out"
                 " --consistency-model"
             )
-        return checker if model is None else _condition_checker(requested, model, known)
+        return checker
 
     return tuple(map(configure, checkers))
 
 
-def _consistency_model(name: str) -> str:
+def _refuse_transaction_flags(requested: CheckOptions, workload: str) -> None:
+    if requested.transaction_flags:
+        raise BadInput(
+            f"{requested.transaction_flags[0]} needs a workload of read-write transactions,"
+            f" such as --workload append, not {workload}"
+        )
+
+
+def _isolation_level(name: str) -> str:
     try:
         return canonical_model_name(name)
     except KeyError:

@@ -27,8 +27,7 @@ from hearsay.histories.calls.call import (
 from hearsay.histories.calls.values import value_key
 from hearsay.histories.errors import MalformedHistory
 from hearsay.histories.formats.assembly import assemble
-from hearsay.histories.formats.codec import Codec, CodecError, Vocabulary
-from hearsay.histories.formats.codec import Decoded as Exchanged
+from hearsay.histories.formats.codec import Codec, CodecError, Decoded, Vocabulary
 from hearsay.histories.formats.entry import HistoryEntry
 from hearsay.histories.formats.read import ParsedHistory
 from hearsay.histories.history import History
@@ -38,7 +37,7 @@ from hearsay.histories.text.abridging import abridge
 from hearsay.histories.text.notation import describe_key
 
 _ENTRIES_MAX: Final = 20_000
-"""Suggestions are tried on at most this many entries, from the beginning of a file."""
+"""Suggestions are tried on at most this many entries, from the file's beginning; a guess."""
 
 
 class _FileFeatures(Struct, frozen=True):
@@ -72,10 +71,15 @@ class _FileFeatures(Struct, frozen=True):
 
 
 class _Suggestion(Struct, frozen=True):
-    """A kind of test: options that read its files, how to recognize them, and what to suggest."""
+    """A kind of test.  It fits a file if the codec of its ``options`` knows all calls there.
+
+    Attributes:
+        also_requires: What tells it from other kinds of tests that have the same calls.
+        advice: A text that is shown after the options.
+    """
 
     options: CheckOptions
-    matches: Callable[[_FileFeatures], bool] = lambda _: True
+    also_requires: Callable[[_FileFeatures], bool] = lambda _: True
     advice: str = ""
 
     def __str__(self) -> str:
@@ -142,9 +146,7 @@ class _SamplingCodec:
         self.entries.extend(entries[:_ENTRIES_MAX])
         return self
 
-    def read(
-        self, invocation: HistoryEntry, completion: HistoryEntry | None
-    ) -> Iterable[Exchanged]:
+    def read(self, invocation: HistoryEntry, completion: HistoryEntry | None) -> Iterable[Decoded]:
         del invocation, completion
         return ()
 
@@ -156,31 +158,33 @@ def suggest_options(read: Callable[[Codec], ParsedHistory]) -> str:
     """
     sampler = _SamplingCodec()
     try:
-        reading = read(sampler)
+        parsed = read(sampler)
     except MalformedHistory:
         return ""
-    return next(map(str, _matching_suggestions(reading, sampler.entries)), "")
+    return next(map(str, _matching_suggestions(parsed, sampler.entries)), "")
 
 
 def _matching_suggestions(
-    reading: ParsedHistory, entries: Sequence[HistoryEntry]
+    parsed: ParsedHistory, entries: Sequence[HistoryEntry]
 ) -> Iterator[_Suggestion]:
     """Yield the kinds that fit a file.  Our own formats have no entries, and need no codec."""
+    is_own_format = not entries
     for suggestion in _SUGGESTIONS:
-        codec, history = check_spec_of(suggestion.options).codec, reading.history
-        if entries:
+        codec = check_spec_of(suggestion.options).codec
+        if is_own_format:
+            history = parsed.history
+            names = {functions_of(op.call)[0] for op in history.first_of_each_function()}
+        else:
             try:
                 history = assemble(entries, codec, in_order=False).history
             except CodecError:
                 continue
+            names = {entry.f for entry in entries}
 
-        firsts = history.first_of_each_function()
-        names = {entry.f for entry in entries} or {functions_of(op.call)[0] for op in firsts}
-        if (
-            firsts
-            and all(codec.vocabulary.allows(op.call) for op in firsts)
-            and suggestion.matches(_FileFeatures(reading.format, frozenset(names), history))
-        ):
+        sample_ops = history.first_of_each_function()
+        if not sample_ops or not all(codec.vocabulary.allows(op.call) for op in sample_ops):
+            continue
+        if suggestion.also_requires(_FileFeatures(parsed.format, frozenset(names), history)):
             yield suggestion
 
 

@@ -11,7 +11,7 @@ from collections.abc import Iterable, Mapping, Sequence
 from types import MappingProxyType
 from typing import Final
 
-from hearsay.analysis.diagnosis.fault_context import damage_done
+from hearsay.analysis.diagnosis.fault_context import damage_phrase
 from hearsay.base.units import Nanos
 from hearsay.histories.history import FaultWindow
 from hearsay.histories.text.formatting import describe_duration, format_count, list_names
@@ -30,6 +30,11 @@ def active_between(
     return [fault for fault in faults if fault.began <= until_ns and since_ns <= fault.ended]
 
 
+def begun_by(faults: Iterable[FaultWindow], at_ns: int) -> list[FaultWindow]:
+    """Return the faults that began at ``at_ns`` or earlier."""
+    return [fault for fault in faults if fault.began <= at_ns]
+
+
 def list_candidates(
     likely: Sequence[FaultWindow],
     earlier: Sequence[FaultWindow],
@@ -39,7 +44,8 @@ def list_candidates(
 ) -> tuple[str, ...]:
     """Return a line for each ``likely`` fault, and one for those that had ended just ``earlier``.
 
-    Of many faults, only those nearest to ``near_ns`` are listed, and one line counts the rest.
+    If none is ``likely``, the ``earlier`` ones get a line each.  Of many faults, only those nearest
+    to ``near_ns`` are listed, and one line counts the rest.
     """
     if not likely:
         likely, earlier = earlier, ()
@@ -55,18 +61,20 @@ def list_candidates(
 
 
 def _choose(faults: Iterable[FaultWindow], near_ns: int) -> list[FaultWindow]:
-    """Return the few faults that are nearest to ``near_ns``, in the order of time."""
+    """Choose the nearest fault of each kind, then the second nearest of each, and so on.
+
+    So twenty pauses do not crowd out the only kill.  The result is in the order of time.
+    """
 
     def distance_ns(fault: FaultWindow) -> int:
         return max(fault.began - near_ns, near_ns - fault.ended, 0)
 
-    # Each kind takes its turn, so that twenty pauses do not crowd out the only kill.
-    turns: dict[FaultWindow, int] = {}
+    rank_in_kind: dict[FaultWindow, int] = {}
     counts = Counter[str]()
     for fault in sorted(dict.fromkeys(faults), key=distance_ns):
         counts[fault.kind] += 1
-        turns[fault] = counts[fault.kind]
-    chosen = sorted(turns, key=turns.__getitem__)[:_LISTED_MAX]
+        rank_in_kind[fault] = counts[fault.kind]
+    chosen = sorted(rank_in_kind, key=rank_in_kind.__getitem__)[:_LISTED_MAX]
     return sorted(chosen, key=lambda fault: fault.began)
 
 
@@ -74,7 +82,7 @@ def _describe_candidate(fault: FaultWindow, remark: str, clock: TimeFormatter) -
     facts = [remark]
     if fault.cuts:
         facts.append(fault.detail)
-    if damage := damage_done(fault, fault.nodes):
+    if damage := damage_phrase(fault, fault.nodes):
         facts.append(f"it {damage}")
     text = "; ".join(filter(None, facts))
     return f"{_label(fault, clock)}: {text}" if text else _label(fault, clock)

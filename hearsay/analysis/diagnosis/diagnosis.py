@@ -74,7 +74,7 @@ _UNWRITTEN_READ_KINDS: Final = frozenset(
 """The kinds and symptoms of anomalies in which something was read that nobody had written."""
 
 _EMPTY_READS_MIN: Final = 20
-"""It takes this many reads, all empty, to suspect that the client reads the wrong keys."""
+"""It takes this many reads, all empty, to suspect that the client reads wrong keys; a guess."""
 
 _ZEROS: Final = frozenset(map(describe_value, (0, "", False, -1)))
 """The values that a client may wrongly return for a key that does not exist."""
@@ -88,11 +88,7 @@ def add_diagnoses(
     """Return ``verdict`` with a diagnosis added to each anomaly that can be explained.
 
     Besides adding a sentence, a diagnosis may change an anomaly's nodes and rule, and move its time
-    back to that of its cause.
-
-    ``leading`` has the anomalies of the run's ``Failure``. Any other anomaly that cites no
-    operations only gains the sentence. It may be their consequence, and moving it back in time
-    could make it look like the cause.
+    back to that of its cause.  ``leading`` has the anomalies of the run's ``Failure``.
     """
     if not isinstance(verdict, Invalid):
         return verdict
@@ -100,19 +96,25 @@ def add_diagnoses(
         _apply_diagnosis(diagnose(anomaly), anomaly, is_leading=anomaly in leading)
         for anomaly in verdict.anomalies
     )
-    unwritten = [anomaly for anomaly in diagnosed if _is_unwritten(anomaly)]
-    if not unwritten:
-        return replace(verdict, anomalies=diagnosed)
+    return _allow_for_garbled_answers(replace(verdict, anomalies=diagnosed))
 
-    # Some read has returned a value that nobody wrote, so other answers may be garbled, too.
-    # A value that was there before the run, or the reply to another client's call, can pass for an
-    # old value of this key.  The count of lost writes would then be fiction.
-    has_loss = any(anomaly.severity is Severity.LOSS for anomaly in diagnosed)
-    is_count_uncertain = has_loss or any(anomaly.hint for anomaly in unwritten)
+
+def _allow_for_garbled_answers(verdict: Invalid) -> Invalid:
+    """If a read has returned a value that nobody wrote, warn that losses may only seem so.
+
+    A value that was there before the run, or the reply to another client's call, can pass for an
+    old value of this key.  The count of lost writes would then be fiction, so it is left out.
+    """
+    unwritten = [anomaly for anomaly in verdict.anomalies if _reads_unwritten_value(anomaly)]
+    if not unwritten:
+        return verdict
+
+    has_loss = any(anomaly.severity is Severity.LOSS for anomaly in verdict.anomalies)
+    suspects_set_up = any(anomaly.hint for anomaly in unwritten)  # Such as data of an earlier run.
     return replace(
         verdict,
-        loss="" if is_count_uncertain else verdict.loss,
-        anomalies=tuple(map(_with_hint_at_garbled_answers, diagnosed)),
+        loss="" if has_loss or suspects_set_up else verdict.loss,
+        anomalies=tuple(map(_with_hint_at_garbled_answers, verdict.anomalies)),
     )
 
 
@@ -134,7 +136,7 @@ def diagnose_by_faults(
     # In a longer cycle, no single answer is the wrong one.
     node_state = describe_node(culprit) if len(anomaly.cycle) <= 2 else ""
     description = join_sentences(found.description, node_state)
-    if found.nodes:
+    if found.nodes:  # The history shows who is to blame, so neither a hint nor a list is needed.
         return Diagnosis(description, found.nodes)
     nodes = (culprit.node,) if culprit.node and not anomaly.cycle else ()
     return Diagnosis(description, nodes, hint=_hint(anomaly, history), candidates=found.candidates)
@@ -150,42 +152,49 @@ def diagnose_by_messages(
     """
     node = lost.read.node
     element = describe_value(lost.element)
-    received = [
+    to_node = [
         message
         for message in messages
         if message.target == node and not is_client(message.source)
         if lost.add.invoked <= message.departed <= lost.read.invoked
     ]
-    sent = sorted(
-        (message for message in received if message.mentions(lost.element)),
-        key=attrgetter("departed"),
-    )
+    with_element = [message for message in to_node if message.mentions(lost.element)]
+    with_element.sort(key=attrgetter("departed"))
 
-    if arrived := [
-        message for message in sent if message.arrived and message.arrived < lost.read.invoked
-    ]:
-        origin = f"from {arrived[0].source} at {format_seconds(arrived[0].arrived or 0)}"
-        description = f"before that read, {node} had received a message with {element} ({origin})"
-        stop = describe_latest_fault(
-            history.effective_faults,
-            Effect.ENDS_PROCESS,
-            node,
-            lost.read.invoked,
-            arrived[0].departed,
-        )
-        if stop:
-            description += f". It was stopped in between ({stop})"
-        return Diagnosis(description, (node,))
+    for message in with_element:
+        if message.arrived and message.arrived < lost.read.invoked:
+            return _diagnose_received(history, lost, message)
 
-    # The messages prove nothing if one was recorded only in part, since the rest may have had the
-    # element. Nor do they if one with the element arrived after the read had begun.
-    if any(message.arrived and (message.is_truncated or message in sent) for message in received):
+    # Nothing is proved if a message with the element arrived during the read.  A message that was
+    # recorded only in part may have had the element, too.
+    arrived_during_read = any(message.arrived for message in with_element)
+    may_have_arrived = any(message.arrived and message.is_truncated for message in to_node)
+    if arrived_during_read or may_have_arrived:
         return by_faults
-    if not sent:
+
+    if not with_element:
         unsent = f"no message with {element} was sent to {node} before that read"
         description = join_sentences(unsent, by_faults.description)
         return by_faults._replace(description=description, nodes=(node,))
-    return _diagnose_dropped(history, element, node, sent)
+    return _diagnose_dropped(history, element, node, with_element)
+
+
+def _diagnose_received(history: History, lost: LostAddition, message: RecordedMessage) -> Diagnosis:
+    """Say that the node had received the element in ``message``, and has forgotten it."""
+    node, element = lost.read.node, describe_value(lost.element)
+    origin = f"from {message.source} at {format_seconds(message.arrived or 0)}"
+    description = f"before that read, {node} had received a message with {element} ({origin})"
+
+    stop = describe_latest_fault(
+        history.effective_faults,
+        Effect.ENDS_PROCESS,
+        node,
+        lost.read.invoked,
+        since_ns=message.departed,
+    )
+    if stop:
+        description += f". It was stopped in between ({stop})"
+    return Diagnosis(description, (node,))
 
 
 def _diagnose_dropped(
@@ -214,10 +223,11 @@ def _apply_diagnosis(diagnosis: Diagnosis, anomaly: Anomaly, *, is_leading: bool
     description, nodes, at_ns, rule, hint, candidates = diagnosis
     description = join_sentences(anomaly.diagnosis, description)
     anomaly = replace(anomaly, diagnosis=description, candidates=tuple(candidates))
-    # An anomaly that cites operations keeps its own nodes. For the others, see ``add_diagnoses``.
-    if anomaly.evidence:
+    if anomaly.evidence:  # An anomaly that cites operations keeps its own nodes.
         nodes = anomaly.nodes or nodes
     elif not is_leading:
+        # Suppose that n1 loses an entry at 5 s, and crashes because of that at 9 s.  If we moved
+        # the crash back to a fault at 4 s, it would look like the cause of the loss.
         return anomaly
 
     if at_ns is not None:
@@ -244,13 +254,17 @@ def _with_hint_at_garbled_answers(anomaly: Anomaly) -> Anomaly:
 
 
 def _is_before_faults(anomaly: Anomaly, history: History) -> bool:
-    at_ns = anomaly.span.at_ns if anomaly.span else anomaly.until or visible_at(anomaly, history)
-    return at_ns is not None and all(
-        at_ns < fault.began - FAULT_ONSET_SLACK_NS for fault in history.faults
-    )
+    if anomaly.span:
+        symptom_ns: int | None = anomaly.span.at_ns
+    else:  # ``until`` has the time of the symptom, if a diagnosis has moved ``at`` to the cause.
+        symptom_ns = anomaly.until or visible_at(anomaly, history)
+
+    if symptom_ns is None:
+        return False
+    return all(symptom_ns < fault.began - FAULT_ONSET_SLACK_NS for fault in history.faults)
 
 
-def _is_unwritten(anomaly: Anomaly) -> bool:
+def _reads_unwritten_value(anomaly: Anomaly) -> bool:
     return not _UNWRITTEN_READ_KINDS.isdisjoint((anomaly.kind, anomaly.symptom))
 
 
@@ -264,7 +278,7 @@ def _hint(anomaly: Anomaly, history: History) -> str:
         return (
             "no read found any value, so make sure that your client reads the keys that it writes"
         )
-    if not _is_unwritten(anomaly) or not _is_before_faults(anomaly, history):
+    if not _reads_unwritten_value(anomaly) or not _is_before_faults(anomaly, history):
         return ""
 
     # The keys held values before anybody wrote to them, and no fault can be the reason.

@@ -50,7 +50,8 @@ def describe_restart_crash(
 ) -> str:
     """Name the fault that stopped ``node`` between its last known start and its death, or "".
 
-    Also say what the latest fault that destroyed data of the node did, even if that was earlier.
+    If several stopped it, name the last.  If some of them destroyed data, also say what the last of
+    those did.
     """
     stops = faults_on_node(faults, Effect.ENDS_PROCESS, node, booted_ns, at_ns)
     if not stops:
@@ -72,11 +73,11 @@ def destroys_data(fault: FaultWindow, node: str) -> bool:
 def describe_damage(fault: FaultWindow, nodes: Collection[str]) -> str:
     """Return a sentence on what ``fault`` did to the files of ``nodes``; "" if nothing is known."""
     name = "power loss" if fault.is_power_loss else f"{fault.kind} fault"
-    damage = damage_done(fault, nodes)
-    return damage and f"the {name} at {format_seconds(fault.began)} {damage}"
+    damage = damage_phrase(fault, nodes)
+    return f"the {name} at {format_seconds(fault.began)} {damage}" if damage else ""
 
 
-def damage_done(fault: FaultWindow, nodes: Collection[str]) -> str:
+def damage_phrase(fault: FaultWindow, nodes: Collection[str]) -> str:
     """Say what ``fault`` did to files, as in "dropped unsynced data of the file wal on n0"."""
     effects = effects_of(fault.kind)
     if fault.is_power_loss:
@@ -91,7 +92,7 @@ def damage_done(fault: FaultWindow, nodes: Collection[str]) -> str:
         record = fault.detail
     else:
         record = ""
-    return record and f"reported: {record}"
+    return f"reported: {record}" if record else ""
 
 
 def _describe_lost_files(lost: Sequence[tuple[str, str]]) -> str:
@@ -113,7 +114,10 @@ def _describe_lost_files(lost: Sequence[tuple[str, str]]) -> str:
 def faults_on_node(
     faults: Sequence[FaultWindow], effect: Effect, node: str, since_ns: int, until_ns: int
 ) -> list[FaultWindow]:
-    """Return the faults with ``effect`` on ``node`` that began in [since, until]."""
+    """Return the faults with ``effect`` on ``node`` that may have begun in [since, until].
+
+    A fault takes effect at some time between its ``began`` and its ``confirmed``.
+    """
     return [
         fault
         for fault in faults
@@ -125,10 +129,10 @@ def faults_on_node(
 
 
 def describe_latest_fault(
-    faults: Sequence[FaultWindow], effect: Effect, node: str, at_ns: int, since_ns: int = 0
+    faults: Sequence[FaultWindow], effect: Effect, node: str, until_ns: int, *, since_ns: int = 0
 ) -> str:
     """Name the latest fault that had ``effect`` on ``node``, and its time; "" if none had."""
-    found = faults_on_node(faults, effect, node, since_ns, at_ns)
+    found = faults_on_node(faults, effect, node, since_ns, until_ns)
     return _label(found[-1]) if found else ""
 
 

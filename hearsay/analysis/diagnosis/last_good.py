@@ -12,7 +12,7 @@ them.  The other reads at the same node may narrow that down:
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Hashable, Iterator, Sequence
+from collections.abc import Hashable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from typing import Final, NamedTuple, TypeAlias
 
@@ -53,10 +53,13 @@ class Vanished:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class NeverArrived:
-    """The node had not returned ``write``, although it had one that began at ``last_good_ns``.
+    """The node had never returned ``write``.
 
-    ``first_bad`` is its first read without the write.  ``unseen_tail`` has the acknowledged writes
-    after the newest one that the node ever returned, unless they are only a few.
+    Attributes:
+        last_good_ns: The invocation of the newest earlier write that it had returned, or else 0.
+        first_bad: Its first read after the write.
+        unseen_tail: The acknowledged writes after the newest one that the node ever returned; empty
+            if they are only a few.
     """
 
     write: Op
@@ -97,16 +100,10 @@ def trace_miss(history: History, evidence: Sequence[Op], read: Op) -> Miss | Non
 
     Return ``None`` if it is not clear which write that is, or which answers show it.
     """
-    found = {answer.key: answer.values for answer in _answers(read)}
-    missed = [
-        write
-        for op in evidence
-        for write in _writes(op)
-        if op is not read and write.key in found and write.value not in found[write.key]
-    ]
-    if len({write.key for write in missed}) != 1:
+    read_values = {answer.key: answer.values for answer in _answers(read)}
+    missed = _missed_write([op for op in evidence if op is not read], read_values)
+    if missed is None:
         return None
-    write = max(missed, key=lambda write: write.op.invoked)
 
     # An element that one node has taken from a queue is rightly missing at all the others.
     witnesses = (op for op in history.ops if op.node == read.node or type(op.call) is Dequeue)
@@ -114,37 +111,54 @@ def trace_miss(history: History, evidence: Sequence[Op], read: Op) -> Miss | Non
     # The writes that test recovery after the final reads may rightly take time to show.
     writes = [write for op in history.through_final_reads().ops for write in _writes(op)]
 
-    earlier = [
+    earlier_answers = [
         answer
         for answer in answers
-        if answer.key == write.key and answer.op.invoked <= read.invoked and answer.op is not read
+        if answer.key == missed.key and answer.op.invoked <= read.invoked and answer.op is not read
     ]
-    good_values = _values_that_reflect(write, writes)
-    if all(good_values.isdisjoint(answer.values) for answer in earlier):
-        return _never_arrived(write, read, writes, answers)
+    good_values = _values_that_reflect(missed, writes)
+    if all(good_values.isdisjoint(answer.values) for answer in earlier_answers):
+        return _never_arrived(missed, read, writes, answers)
 
     # A value that was written twice does not tell which of the writes a read has seen.
-    rivals = [other for other in writes if other.key == write.key]
-    counts = Counter(other.value for other in rivals)
-    older = [other.value for other in rivals if precedes(other.op, write.op)]
-    return _vanished(
-        write,
+    of_key = [write for write in writes if write.key == missed.key]
+    counts = Counter(write.value for write in of_key)
+    written_once = {value for value, count in counts.items() if count == 1}
+    older_values = {write.value for write in of_key if precedes(write.op, missed.op)}
+    older_answers = {(value,) for value in older_values & written_once}
+    return _vanished_or_intermittent(
+        missed,
         read,
-        earlier,
-        good_values={value for value in good_values if counts[value] == 1},
-        stale_answers={found[write.key], *((value,) for value in older if counts[value] == 1)},
+        earlier_answers,
+        good_values=good_values & written_once,
+        stale_answers={read_values[missed.key], *older_answers},
     )
+
+
+def _missed_write(
+    ops: Sequence[Op], read_values: Mapping[str, tuple[Hashable, ...]]
+) -> _Written | None:
+    """Return the latest write of ``ops`` that a read lacks, if it lacks those of only one key."""
+    missed = [
+        write
+        for op in ops
+        for write in _writes(op)
+        if write.key in read_values and write.value not in read_values[write.key]
+    ]
+    if len({write.key for write in missed}) != 1:
+        return None
+    return max(missed, key=lambda write: write.op.invoked)
 
 
 def _values_that_reflect(write: _Written, writes: Sequence[_Written]) -> set[Hashable]:
     """Return the value of ``write`` and, in a register, the values that have replaced it."""
-    if not _replaces(write.op):
+    if not _overwrites_register(write.op):
         return {write.value}
     newer = (other for other in writes if other.key == write.key and precedes(write.op, other.op))
     return {write.value, *(other.value for other in newer)}
 
 
-def _vanished(
+def _vanished_or_intermittent(
     write: _Written,
     read: Op,
     earlier: Sequence[_Answer],
@@ -157,12 +171,12 @@ def _vanished(
     if not good or not precedes(good[-1], read):
         return None
 
-    if _replaces(write.op):  # Any other value may be that of a concurrent write.
-        later = (answer for answer in earlier if precedes(write.op, answer.op))
-        bad = [answer.op for answer in later if answer.values in stale_answers]
+    if _overwrites_register(write.op):  # Any other value may be that of a concurrent write.
+        after_write = (answer for answer in earlier if precedes(write.op, answer.op))
+        bad = [answer.op for answer in after_write if answer.values in stale_answers]
     else:
-        later = (answer for answer in earlier if precedes(good[0], answer.op))
-        bad = [answer.op for answer in later if good_values.isdisjoint(answer.values)]
+        after_good = (answer for answer in earlier if precedes(good[0], answer.op))
+        bad = [answer.op for answer in after_good if good_values.isdisjoint(answer.values)]
 
     if bad and precedes(bad[0], good[-1]):
         return Intermittent(write=write.op)
@@ -170,7 +184,7 @@ def _vanished(
     return Vanished(write=write.op, last_good=good[-1], first_bad=first_bad)
 
 
-def _replaces(op: Op) -> bool:
+def _overwrites_register(op: Op) -> bool:
     return any(isinstance(step, Write | CompareAndSet) for step in steps_of(op.call))
 
 
@@ -181,24 +195,31 @@ def _never_arrived(
         [answer for answer in answers if answer.op.invoked <= read.invoked], writes
     )
     older = (op.invoked for op in seen_by_then if op.invoked < write.op.invoked)
-    lacking = (
+    reads_after_write = (
         answer.op for answer in answers if answer.key == write.key and precedes(write.op, answer.op)
     )
-
-    newest_seen_ns = max((op.invoked for op in _writes_in(answers, writes)), default=-1)
-    last_read_ns = {answer.key: answer.op.invoked for answer in answers}
-    tail = [
-        other.op
-        for other in writes
-        if other.op.invoked > newest_seen_ns
-        and other.op.completed < last_read_ns.get(other.key, 0)  # Else no read could have it.
-    ]
     return NeverArrived(
         write=write.op,
         last_good_ns=max(older, default=0),
-        first_bad=next(lacking, read),
-        unseen_tail=tail if len(tail) >= _UNSEEN_WRITES_MIN else (),
+        first_bad=next(reads_after_write, read),
+        unseen_tail=_unseen_tail(writes, answers),
     )
+
+
+def _unseen_tail(writes: Sequence[_Written], answers: Sequence[_Answer]) -> Sequence[Op]:
+    newest_seen_ns = max((op.invoked for op in _writes_in(answers, writes)), default=None)
+    newer = [
+        write for write in writes if newest_seen_ns is None or write.op.invoked > newest_seen_ns
+    ]
+
+    # A write counts as unseen only if its key was read afterwards.
+    last_read_ns = {answer.key: answer.op.invoked for answer in answers}
+    tail = [
+        write.op
+        for write in newer
+        if write.key in last_read_ns and write.op.completed < last_read_ns[write.key]
+    ]
+    return tail if len(tail) >= _UNSEEN_WRITES_MIN else ()
 
 
 def _writes_in(answers: Sequence[_Answer], writes: Sequence[_Written]) -> list[Op]:

@@ -15,6 +15,7 @@ from hearsay.store.store import RunDirectory
 
 _ERRORS_MAX: Final = 3
 _ERROR_CHARS_MAX: Final = 160
+"""A message quotes at most ``_ERRORS_MAX`` errors, each cut to this length."""
 _LOG_BYTES_MAX: Final = 8 << 20
 """Only this much of the beginning of each log is searched, which takes about a second."""
 

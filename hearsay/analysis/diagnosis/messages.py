@@ -21,7 +21,7 @@ MESSAGE_KINDS: Final = ("client", "entries", "commit", "vote", "gossip", "snapsh
 """The kinds of Raft's messages, which have colours of their own."""
 
 ARROWS_MAX: Final = 12_000
-"""The largest number of messages that a report or an export holds."""
+"""The largest number of messages that a report or an export holds; a guess."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

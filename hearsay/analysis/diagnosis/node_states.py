@@ -14,7 +14,7 @@ from hearsay.histories.op import Op
 from hearsay.histories.text.formatting import describe_duration, join_names
 
 _POLL_DISTANCE_MAX_NS: Final = SECOND
-"""A poll that is further than this from an answer says little about that answer."""
+"""A poll that is further than this from an answer says little about that answer; a guess."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

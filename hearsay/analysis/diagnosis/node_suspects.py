@@ -8,6 +8,7 @@ from typing import Final
 from hearsay.analysis.diagnosis.candidates import (
     NO_REMARKS,
     active_between,
+    begun_by,
     describe_calm,
     list_candidates,
 )
@@ -35,21 +36,23 @@ Any earlier fault may have caused another kind: logs may diverge long before a p
 def explain_node_anomaly(history: History, anomaly: Anomaly) -> Explanation:
     """Blame a fault for what nodes did or failed to do, or else list the candidates."""
     faults = [fault for fault in history.faults if fault.may_have_disturbed]
-    if anomaly.span is not None:
+    if anomaly.span is not None:  # Only an outage lasts for a span of time.
         return _explain_outage(faults, anomaly.span.at_ns, anomaly.nodes)
     if anomaly.at is None:
         return Explanation()
     if anomaly.kind not in _SUDDEN:
-        return _list(active_between(faults, 0, anomaly.at), faults, anomaly.at)
+        return _explain_by_candidates(begun_by(faults, anomaly.at), faults, anomaly.at)
 
     active = active_between(faults, anomaly.at, anomaly.at)
     recent = active + ended_shortly_before(faults, anomaly.at)
     on_files = _faults_on_files(faults, anomaly.nodes, anomaly.at)
-    if anomaly.kind == "unexpected death" and len({*recent, *on_files}) == 1:
-        failed_restart = describe_restart_crash(recent, anomaly.nodes[-1], 0, anomaly.at)
+    has_one_suspect = len({*recent, *on_files}) == 1
+    if anomaly.kind == "unexpected death" and has_one_suspect:
+        node = anomaly.nodes[-1]
+        failed_restart = describe_restart_crash(recent, node, booted_ns=0, at_ns=anomaly.at)
         if failed_restart:
             return Explanation(failed_restart)
-    return _list(recent + on_files, faults, anomaly.at)
+    return _explain_by_candidates(recent + on_files, faults, anomaly.at)
 
 
 def _explain_outage(
@@ -63,7 +66,9 @@ def _explain_outage(
     around = faults_around_onset(faults, onset_ns)
     fresh = (fault for fault in around if began_at_onset(fault, onset_ns))
     remarks = dict.fromkeys(fresh, "it began at that time")
-    return _list(around + _faults_on_files(faults, nodes, onset_ns), faults, onset_ns, remarks)
+    return _explain_by_candidates(
+        around + _faults_on_files(faults, nodes, onset_ns), faults, onset_ns, remarks
+    )
 
 
 def _faults_on_files(
@@ -78,16 +83,17 @@ def _faults_on_files(
         interrupts_writes = effects_of(fault.kind) & (Effect.DEGRADES_DISK | Effect.MAY_END_PROCESS)
         return destroys_data(fault, node) or (node in fault.nodes and bool(interrupts_writes))
 
-    earlier = active_between(faults, 0, at_ns)
+    earlier = begun_by(faults, at_ns)
     return [fault for fault in earlier if any(may_have_marked(fault, node) for node in nodes)]
 
 
-def _list(
+def _explain_by_candidates(
     candidates: Sequence[FaultWindow],
     faults: Sequence[FaultWindow],
     at_ns: int,
     remarks: Mapping[FaultWindow, str] = NO_REMARKS,
 ) -> Explanation:
+    """List the ``candidates``, or else say that none of the run's ``faults`` was active."""
     earlier = ended_shortly_before(faults, at_ns)
     if lines := list_candidates(candidates, earlier, at_ns, format_seconds, remarks):
         return Explanation(candidates=lines)

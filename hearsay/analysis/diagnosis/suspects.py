@@ -64,7 +64,7 @@ _MISSES: Final = frozenset({LOST_WRITE, STALE_READ, LASTING_LOSS, MISSED_WRITE, 
 """The kinds and symptoms of anomalies in which an answer is older than it may be."""
 
 _PAIRED_OPS_MAX: Final = 20
-"""Only the latest answers of a proof are compared in pairs, since it may have thousands."""
+"""Only the latest answers of a proof are compared in pairs, as it may have thousands; a guess."""
 
 _STOPS: Final = Effect.ENDS_PROCESS | Effect.MAY_END_PROCESS
 
@@ -99,12 +99,12 @@ class _Interval:
 
 
 @dataclass(frozen=True, slots=True)
-class _Suspect:
+class _Harm:
     """A fault, and what it did to ``node``: "was killed", "was cut off from n1"."""
 
     fault: FaultWindow
     node: str
-    predicate: str
+    phrase: str
 
 
 def explain_by_faults(history: History, anomaly: Anomaly, culprit: Op) -> Explanation:
@@ -117,9 +117,7 @@ def explain_by_faults(history: History, anomaly: Anomaly, culprit: Op) -> Explan
         evidence = [evidence[0], culprit]
     is_miss = not _MISSES.isdisjoint((anomaly.kind, anomaly.symptom))
     if is_miss:
-        # What matters to a stale answer is the newer write, and not the one that it returned.
-        seen = [op for op in evidence if _was_seen_by(op, culprit)]
-        evidence = [op for op in evidence if not any(_is_up_to(op, last) for last in seen)]
+        evidence = _without_writes_seen(evidence, culprit)
 
     faults = [fault for fault in history.faults if fault.may_have_disturbed]
     clock = time_formatter_for(evidence)
@@ -130,12 +128,12 @@ def explain_by_faults(history: History, anomaly: Anomaly, culprit: Op) -> Explan
     pairs = _pairs_of(history, evidence, culprit)
 
     # Blame a fault only if it is the only suspect, and it explains some pair of answers.
-    only = sole_suspect(_without_idle_stops(interval.faults), faults, interval.since_ns)
-    if only is not None and only.began <= interval.first_bad_ns:
+    suspect = sole_suspect(_without_harmless_kills(interval.faults), faults, interval.since_ns)
+    if suspect is not None and suspect.began <= interval.first_bad_ns:
         for pair in pairs:
-            if suspect := pair.suspect(only):
+            if harm := pair.harm_by(suspect):
                 has_missed = (is_miss and pair.later is culprit) or pair.is_antidependency(anomaly)
-                story = pair.describe(suspect, clock, has_missed=has_missed)
+                story = pair.describe(harm, clock, has_missed=has_missed)
                 return Explanation(story, pair.blamed)
 
     # Otherwise list the faults that may be the cause, or say that there were none.
@@ -154,8 +152,12 @@ def _interval_of_proof(
     faults: Sequence[FaultWindow], anomaly: Anomaly, evidence: Sequence[Op], culprit: Op
 ) -> _Interval:
     """Return the time that the operations of the proof span."""
-    # One wrong sum does not show since when it has been wrong, unless its checker knows that.
-    since_ns = min(op.invoked for op in evidence) if len(evidence) > 1 else anomaly.since or 0
+    if len(evidence) > 1:
+        since_ns: int = min(op.invoked for op in evidence)
+    else:
+        # A single answer, such as a bank's wrong total, does not show since when it has been wrong.
+        # Its checker may know that.
+        since_ns = anomaly.since or 0
     until_ns = max(op.completed for op in (*evidence, culprit) if op.completed != FOREVER)
     return _Interval(
         since_ns=since_ns,
@@ -197,7 +199,7 @@ def _interval_of_miss(
                 description=f"some answers{at_node} reflected the write of op {write.index}, and"
                 " others in between did not",
             )
-        case NeverArrived(unseen_tail=[_, *_]):
+        case NeverArrived() if miss.unseen_tail:
             return _interval_of_unseen_tail(faults, miss, at_node, clock)
         case NeverArrived(last_good_ns=since_ns, first_bad=bad):
             # A job may wait in a queue for long, so any fault up to the proof may have lost it.
@@ -237,20 +239,20 @@ def _interval_of_unseen_tail(
     )
 
 
-def _without_idle_stops(faults: Sequence[FaultWindow]) -> list[FaultWindow]:
-    """Leave out the stops that had nothing left to lose.
+def _without_harmless_kills(faults: Sequence[FaultWindow]) -> list[FaultWindow]:
+    """Leave out the kills that had nothing left to lose.
 
     n0 acknowledges a write, loses power and with it unsynced data, and is killed later.  A kill
     loses only what a process has in memory, and the process that took the write was gone by then.
     """
 
-    def is_idle(stop: FaultWindow) -> bool:
+    def is_harmless(stop: FaultWindow) -> bool:
         if effects_of(stop.kind) != Effect.ENDS_PROCESS or stop.lost_files:
             return False
         losses = (fault for fault in faults if fault.lost_files and fault.began < stop.began)
         return any(set(stop.nodes) <= set(loss.nodes) for loss in losses)
 
-    return [fault for fault in faults if not is_idle(fault)]
+    return [fault for fault in faults if not is_harmless(fault)]
 
 
 def _pairs_of(history: History, evidence: Sequence[Op], culprit: Op) -> list[_Pair]:
@@ -281,34 +283,21 @@ class _Pair:
         edges = {(edge.kind, edge.earlier, edge.later) for edge in anomaly.cycle}
         return ("rw", self.later.index, self.earlier.index) in edges
 
-    def suspect(self, fault: FaultWindow) -> _Suspect | None:
+    def harm_by(self, fault: FaultWindow) -> _Harm | None:
         """Return what ``fault`` did that can explain the contradiction, if anything."""
         if not active_between([fault], self.earlier.completed, self.later.completed):
             return None
         losses = (self._loss(fault, node) for node in self.blamed if node in fault.nodes)
         return self._separation(fault) or next(filter(None, losses), None)
 
-    def describe(self, suspect: _Suspect, clock: TimeFormatter, *, has_missed: bool) -> str:
-        """Describe the earlier answer, the ``suspect`` and the later answer, in this order."""
-        earlier, later, fault = self.earlier, self.later, suspect.fault
-        effects = effects_of(fault.kind)
-
-        opening = f"{earlier.node} {_describe_answer(earlier)}"
-        is_own = suspect.node == earlier.node
-        conjunction = " and" if is_own else f", and {suspect.node}"
-        untimed_effects = _STOPS | Effect.PAUSES_PROCESS if is_own else Effect.MAY_END_PROCESS
-        if fault.began > earlier.completed:
-            delay = describe_duration(fault.began - earlier.completed)
-            opening += f"{conjunction} {suspect.predicate} {delay} later"
-        elif effects & untimed_effects:
-            # The answer was already on its way, or the exact time of the stop is unknown.
-            opening += f"{conjunction} {suspect.predicate}"
-        else:
-            opening += f" while {'it' if is_own else suspect.node} {suspect.predicate}"
+    def describe(self, harm: _Harm, clock: TimeFormatter, *, has_missed: bool) -> str:
+        """Describe the earlier answer, the ``harm`` and the later answer, in this order."""
+        earlier, later, fault = self.earlier, self.later, harm.fault
+        opening = self._describe_earlier_and(harm)
 
         # An answer that was under way when the node stopped is from before its restart.
-        was_stopped = suspect.node == later.node == earlier.node and bool(effects & _STOPS)
-        is_restarted = was_stopped and fault.confirmed < later.invoked
+        was_stopped = harm.node == later.node == earlier.node and effects_of(fault.kind) & _STOPS
+        is_restarted = bool(was_stopped) and fault.confirmed < later.invoked
         return join_sentences(
             f"{opening} ({fault.kind}, {clock(fault.began)} to {clock(fault.ended)})",
             describe_damage(fault, self.blamed),
@@ -339,10 +328,29 @@ class _Pair:
             "no fault had begun, so the bug needs none",
         )
 
-    def _separation(self, fault: FaultWindow) -> _Suspect | None:
+    def _describe_earlier_and(self, harm: _Harm) -> str:
+        """Say "n0 acknowledged k3 = 23 and was killed 55 ms later", or the like."""
+        earlier, fault = self.earlier, harm.fault
+        answer = f"{earlier.node} {_describe_answer(earlier)}"
+        is_same_node = harm.node == earlier.node
+        both = f"{answer} and" if is_same_node else f"{answer}, and {harm.node}"
+        if fault.began > earlier.completed:
+            return (
+                f"{both} {harm.phrase} {describe_duration(fault.began - earlier.completed)} later"
+            )
+
+        # A node that is stopped or paused does not answer, so its answer was already on its way.
+        # And a fault that only may end the process does so at an unknown time.
+        effects = effects_of(fault.kind)
+        was_under_way = is_same_node and effects & (_STOPS | Effect.PAUSES_PROCESS)
+        if was_under_way or effects & Effect.MAY_END_PROCESS:
+            return f"{both} {harm.phrase}"
+        return f"{answer} while {'it' if is_same_node else harm.node} {harm.phrase}"
+
+    def _separation(self, fault: FaultWindow) -> _Harm | None:
         """Return how ``fault`` may have kept the earlier operation from reaching other nodes."""
         source, target = self.earlier.node, self.later.node
-        was_active = fault.confirmed <= self.earlier.completed
+        was_active_at_answer = fault.confirmed <= self.earlier.completed
         effects = effects_of(fault.kind)
         cut_off = {node for cut in fault.cuts if source in cut for node in cut} - {source}
         is_degraded = effects & Effect.DEGRADES_LINKS
@@ -350,33 +358,34 @@ class _Pair:
 
         if source == target:
             # A node without a majority may have to undo later what it acknowledges now.
-            if was_active and cut_off and 2 * len(cut_off) >= len(self.nodes):
-                others = join_names(sorted(cut_off, key=natural_key))
-                return _Suspect(fault, source, f"{how} {others}")
-        elif target in cut_off:
-            return _Suspect(fault, source, f"{how} {target}")
-        elif effects & Effect.PAUSES_PROCESS:
+            lacks_majority = 2 * len(cut_off) >= len(self.nodes)
+            if not (was_active_at_answer and lacks_majority):
+                return None
+            return _Harm(fault, source, f"{how} {join_names(sorted(cut_off, key=natural_key))}")
+
+        if target in cut_off:
+            return _Harm(fault, source, f"{how} {target}")
+        if effects & Effect.PAUSES_PROCESS:
             # Either the target was paused during the earlier call, or the source was after it.
-            paused = target if was_active else source
-            if paused in fault.nodes:
-                return _Suspect(fault, paused, "was paused")
-        elif was_active and effects & Effect.ENDS_PROCESS and target in fault.nodes:
-            return _Suspect(fault, target, "was down")
+            paused = target if was_active_at_answer else source
+            return _Harm(fault, paused, "was paused") if paused in fault.nodes else None
+        if was_active_at_answer and effects & Effect.ENDS_PROCESS and target in fault.nodes:
+            return _Harm(fault, target, "was down")
         return None
 
-    def _loss(self, fault: FaultWindow, node: str) -> _Suspect | None:
+    def _loss(self, fault: FaultWindow, node: str) -> _Harm | None:
         """Return how ``fault`` may have made ``node``, which it hit, lose what it knew."""
         effects = effects_of(fault.kind)
         if effects & Effect.DEGRADES_DISK:
             has_failed = fault.began < self.earlier.completed and fault.kind != "disk:slow"
-            return _Suspect(fault, node, "had a failing disk") if has_failed else None
+            return _Harm(fault, node, "had a failing disk") if has_failed else None
 
-        # A client may get its answer just after the node has been stopped, so a stop counts unless
-        # it was confirmed before the call began. Even then, a fault that only may end the process
-        # can have done so later.
-        was_active = fault.confirmed < self.earlier.invoked
-        if effects & (Effect.MAY_END_PROCESS if was_active else _STOPS):
-            return _Suspect(fault, node, _describe_stop(fault))
+        # A client may get its answer just after the node has been stopped, so a kill counts unless
+        # it was confirmed before the call began.  A fault that only may end the process can have
+        # done so at any time.
+        was_killed_since = effects & Effect.ENDS_PROCESS and fault.confirmed >= self.earlier.invoked
+        if was_killed_since or effects & Effect.MAY_END_PROCESS:
+            return _Harm(fault, node, _describe_stop(fault))
         return None
 
     def _describe_later(self, *, has_missed: bool, is_restarted: bool) -> str:
@@ -406,13 +415,14 @@ class _Pair:
         if not effects_of(fault.kind) & _STOPS:
             return ""
 
+        # An item is a key with a value.
         writes = [
             (op, (key, fast_value_key(value)))
             for op in self.history.ops
             for key, value, _ in attempted_writes(op)
         ]
-        counts = Counter(value for _, value in writes)
-        seen = {
+        counts = Counter(item for _, item in writes)
+        items_read_after_fault = {
             (key_of(step), value)
             for op in self.history.ops
             if op.invoked > fault.confirmed and op.node == self.later.node
@@ -420,10 +430,10 @@ class _Pair:
             for value in identities_of(elements_of(answer))
         }
 
-        for op, value in writes:
+        for op, item in writes:
             is_between = precedes(self.earlier, op) and op.completed < fault.began
             # A value that was written twice does not tell which of the writes has survived.
-            has_survived = counts[value] == 1 and value in seen
+            has_survived = counts[item] == 1 and item in items_read_after_fault
             if op.node == self.earlier.node and is_between and has_survived:
                 return (
                     f"op {op.index} ({describe_call(op.call)}) came later, but survived that fault,"
@@ -445,9 +455,11 @@ class _Pair:
             return ""
 
         for other, count in writes.most_common():
-            # A third node that reaches both could have relayed the writes.
-            bridges = self.nodes - {name for end, name in cuts if end in (node, other)}
-            if {(node, other), (other, node)} <= cuts and not bridges:
+            is_cut_both_ways = (node, other) in cuts and (other, node) in cuts
+            # A third node that both can reach could have relayed the writes.
+            unreachable = {target for source, target in cuts if source in (node, other)}
+            has_bridge = bool(self.nodes - unreachable)
+            if is_cut_both_ways and not has_bridge:
                 return (
                     f"both sides of the partition accepted writes: {node} accepted"
                     f" {format_count(writes[node], 'write')}, and {other} accepted {count:,}"
@@ -455,8 +467,13 @@ class _Pair:
         return ""
 
 
-def _is_up_to(op: Op, last: Op) -> bool:
-    return op is last or precedes(op, last)
+def _without_writes_seen(evidence: Sequence[Op], read: Op) -> list[Op]:
+    """Leave out the writes that ``read`` has returned, and the operations before those.
+
+    If a read returns 2 after the writes of 1, 2 and 3, only the write of 3 has gone missing.
+    """
+    seen = [op for op in evidence if _was_seen_by(op, read)]
+    return [op for op in evidence if not any(op is last or precedes(op, last) for last in seen)]
 
 
 def _was_seen_by(op: Op, reader: Op) -> bool:

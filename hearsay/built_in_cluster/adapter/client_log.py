@@ -17,6 +17,7 @@ from hearsay.checker.verdicts.verdict import Anomaly, Observations, Verdict, con
 from hearsay.histories.history import History
 from hearsay.system_under_test.gossip_raft.core.describe import body
 from hearsay.system_under_test.gossip_raft.core.messages import (
+    LogEntries,
     Message,
     NotLeader,
     Results,
@@ -105,7 +106,7 @@ def describe_reply(message: Message) -> str:
             return f"does not lead, but names {leader} as leader"
         case Unavailable(reason=reason):
             return f"refused: {reason}"
-        case Results() | Values():
+        case Results() | Values() | LogEntries():
             return ANSWERED
         case _:
             return body(message.body)

@@ -26,6 +26,7 @@ GRACE_MS: Final = 1000
 """The driver waits this much longer for a call than the client of the built-in cluster does.
 
 So the client times out first, and its more informative error goes into the history.
+The number is a guess.
 """
 
 

@@ -24,6 +24,7 @@ from hearsay.workloads.stock.log import WORKLOAD as RAW_LOG
 HTTP_PORT: Final = "gateway"
 ACK_PORT: Final = "acknowledgements"
 STATUS_TIMEOUT_S: Final = 3.0
+"""A gateway that takes longer to report the nodes' statuses counts as down; a guess."""
 
 
 class GatewayClient:
@@ -70,41 +71,44 @@ class GatewayClient:
     async def _request(self, call: Call, request: Request) -> Outcome:
         match request:
             case ReadLog():
-                response = await self._http.get("/log")
-                if response.is_success:
-                    first = int(response.headers["Log-First"])
-                    objects = response.json()
-                    # The second half comes by ``from``, so that the checker sees both ways to read.
-                    half = len(objects) // 2
-                    response = await self._http.get("/log", params={"from": first + half})
-                    if response.is_success:
-                        rest = response.json()  # It is shorter if it comes from a node that lags.
-                        objects[half : half + len(rest)] = rest
-                        return outcome_of_log_read(first, objects)
+                return await self._read_log()
             case ReadKeys(keys=(key,), consistency=consistency):
-                # Users rely on the default being linearizable, so the checker must see the default.
-                is_default = consistency is Consistency.LINEARIZABLE
-                query = {} if is_default else {"consistency": consistency.value}
-                response = await self._http.get(f"/kv/{key}", params=query)
-                if response.is_success:
-                    return Ok(response.json()["value"])
+                return await self._read_key(key, consistency)
             case _:
                 assert isinstance(call, Txn), call
-                texts = (
-                    json_of_entry(step.element) for step in call.micro if isinstance(step, Append)
-                )
-                sent_ns = MonotonicClock().now()
-                response = await self._http.post("/put_all", content=f"[{','.join(texts)}]")
-                if response.is_success:
-                    self._record_write(sent_ns, response.json()["index"])
-                    return Ok()
+                return await self._put_all(call)
 
-        # Every success has returned above, so ``response`` is an error.
-        reason = f"HTTP {response.status_code}: {response.text}"
-        is_refused = (
-            response.status_code == HTTPStatus.SERVICE_UNAVAILABLE or response.is_client_error
-        )
-        return Failed(reason) if is_refused else Indeterminate(reason)
+    async def _read_log(self) -> Outcome:
+        whole = await self._http.get("/log")
+        if not whole.is_success:
+            return _outcome_of_error(whole)
+        dropped = int(whole.headers["Log-First"])
+        objects = whole.json()
+
+        # Read the second half again with ``from``, so that the checker sees both ways to read.
+        half = len(objects) // 2
+        second_half = await self._http.get("/log", params={"from": dropped + half})
+        if not second_half.is_success:
+            return _outcome_of_error(second_half)
+        rest = second_half.json()  # It is shorter if it comes from a node that lags.
+        objects[half : half + len(rest)] = rest
+        return outcome_of_log_read(dropped, objects)
+
+    async def _read_key(self, key: str, consistency: Consistency) -> Outcome:
+        # Users rely on the default being linearizable, so the checker must see the default.
+        is_default = consistency is Consistency.LINEARIZABLE
+        query = {} if is_default else {"consistency": consistency.value}
+        response = await self._http.get(f"/kv/{key}", params=query)
+        return Ok(response.json()["value"]) if response.is_success else _outcome_of_error(response)
+
+    async def _put_all(self, call: Txn) -> Outcome:
+        texts = (json_of_entry(step.element) for step in call.micro if isinstance(step, Append))
+        sent_ns = MonotonicClock().now()
+        response = await self._http.post("/put_all", content=f"[{','.join(texts)}]")
+        if not response.is_success:
+            return _outcome_of_error(response)
+        self._record_write(sent_ns, response.json()["index"])
+        return Ok()
 
     def _record_write(self, sent_ns: int, index: int) -> None:
         self._log.record(
@@ -117,6 +121,12 @@ class GatewayClient:
                 index=index,
             )
         )
+
+
+def _outcome_of_error(response: httpx.Response) -> Outcome:
+    reason = f"HTTP {response.status_code}: {response.text}"
+    is_refused = response.status_code == HTTPStatus.SERVICE_UNAVAILABLE or response.is_client_error
+    return Failed(reason) if is_refused else Indeterminate(reason)
 
 
 async def gateway_problem(node: Node) -> str | None:

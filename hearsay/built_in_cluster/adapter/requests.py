@@ -68,7 +68,7 @@ STALE_READ_WORKLOADS: Final = frozenset({"broadcast", "kafka", "watch"})
 """The workloads that allow stale reads, which every node therefore answers by itself."""
 
 ENTRIES_MAX: Final = 1_000_000
-"""The most entries that a read of the raw log asks for; nodes also limit their answers."""
+"""A read of the raw log asks for more entries than any run writes; nodes limit their answers."""
 
 
 class UnsupportedCall(BadInput):
@@ -168,7 +168,8 @@ def _micro_commands(step: MicroOp) -> tuple[core.Get | core.Put | core.Append, .
         case Write(key=key, value=value):
             return (core.Put(key, _storable(value)),)
         case Append(key=key, element=element) if key == ABORT_KEY:
-            # The put makes the key a number, so the append and its transaction are refused.
+            # A workload appends to this key to abort its transaction.  The store has no abort, but
+            # it refuses the whole transaction if that appends to a number.
             return core.Put(key, 0), core.Append(key, _storable(element))
         case Append(key=key, element=element):
             return (core.Append(key, _storable(element)),)
@@ -255,8 +256,9 @@ def _outcome_of_results(
             return Ok()
         case _, (core.Executed(values=values),):
             return _ok(call, values)
+        # A write to the raw log has one command for each step, and those return no values.
         case Txn(micro=micro), _ if results == (core.APPLIED,) * len(micro):
-            return _ok(call, ())  # A raw entry has one command per step, and returns no values.
+            return _ok(call, ())
         case _:
             return Indeterminate(
                 f"malformed answer: its {len(results)} results do not fit the call"
@@ -305,21 +307,22 @@ _COMMITTED_SUFFIX: Final = "@committed"
 def _ok(call: Call, values: tuple[core.Value, ...]) -> Outcome:
     """Return the outcome of a call to which the store has answered with ``values``."""
     steps = call.micro if isinstance(call, Txn) else ()
-    # The store answers a scan with one value for each key in its range, and a history with one.
-    more_reads = sum(len(keys_in_range(step)) - 1 for step in steps if isinstance(step, Scan))
-    if not is_valid_answer_count(call, len(values) - more_reads):
+    # A scan of three keys gets three values from the store, but is one answer in the history.
+    scans = [step for step in steps if isinstance(step, Scan)]
+    scanned_values = sum(len(keys_in_range(scan)) for scan in scans)
+    if not is_valid_answer_count(call, len(values) - scanned_values + len(scans)):
         return Indeterminate(f"malformed answer: {len(values)} values for {describe_call(call)}")
     if not isinstance(call, Txn):
         return Ok(*values)
 
     rest = iter(values)
-    return Ok(
-        *(
-            _rows(step, rest) if isinstance(step, Scan) else _step_result(step, next(rest))
-            for step in steps
-            if isinstance(step, Read | Scan | Send | Poll | ListCommitted)
-        )
-    )
+    answers: list[object] = []
+    for step in steps:
+        if isinstance(step, Scan):
+            answers.append(_rows(step, rest))
+        elif isinstance(step, Read | Send | Poll | ListCommitted):
+            answers.append(_step_result(step, next(rest)))
+    return Ok(*answers)
 
 
 def _rows(scan: Scan, values: Iterator[core.Value]) -> tuple[object, ...]:

@@ -10,10 +10,10 @@ from hearsay.system_under_test.gossip_raft.core.config import PAYLOAD_BYTES_MAX
 from hearsay.workloads.options import option
 from hearsay.workloads.stock.log import WORKLOAD as RAW_LOG
 
-ENTRIES_BYTES_MAX: Final = 1_000
+SMALL_BATCH_BYTES: Final = 1_000
 """A limit on the bytes in a batch of entries, so low that a few seconds of writes exceed it."""
 
-VALUES: Final[Mapping[str, tuple[int, ...]]] = {
+SIMULATED_VALUES: Final[Mapping[str, tuple[int, ...]]] = {
     "election_timeout_ms": (100, 100, 200, 300, 500, 1000, 1000, 2000),
     "election_spread_percent": (50, 100),
     "pull_wait_ms": (0, 200, 500, 500),
@@ -22,7 +22,7 @@ VALUES: Final[Mapping[str, tuple[int, ...]]] = {
     "fanout": (1, 2, 4),
     "children_max": (1, 2),
     "entries_max": (1, 2, 256),
-    "batch_bytes_max": (ENTRIES_BYTES_MAX,),
+    "batch_bytes_max": (SMALL_BATCH_BYTES,),
     "uncommitted_bytes_max": (500, 2_000),
     "inbox_max": (8,),
     "writes_waiting_max": (4,),
@@ -31,14 +31,14 @@ VALUES: Final[Mapping[str, tuple[int, ...]]] = {
     "log_keep": (0, 1, 5, 50),
     "snapshot_chunk_bytes": (2_000, 20_000, 256 * 1024),
 }
-"""The values that runs try, by the option of ``Tuning``.  Any change gives seeds other runs.
+"""The values that simulated runs try, for each option of ``Tuning``; all are guesses.
 
-The limits are so low that they are reached all the time.  A value that is repeated is likelier in
-simulated runs.
+The limits are so low that they are reached all the time, and a repeated value is likelier.  After
+any change here, old seeds no longer give the same runs.
 """
 
 LIVE_VALUES: Final[Mapping[str, tuple[int, ...]]] = {
-    **{name: tuple(dict.fromkeys(values)) for name, values in VALUES.items()},
+    **{name: tuple(dict.fromkeys(values)) for name, values in SIMULATED_VALUES.items()},
     # A busy machine delays a process for 200 ms; and long time-outs leave room for few faults.
     "election_timeout_ms": (300, 500, 1000),
     "request_timeout_ms": (500,),
@@ -52,11 +52,12 @@ LIVE_VALUES: Final[Mapping[str, tuple[int, ...]]] = {
 """The same for live runs."""
 
 _HEARTBEAT_INTERVAL_MS: Final = 100
+"""The usual interval; it is shorter if an election time-out would otherwise not hold three."""
 
 
 def sample_setting(rng: random.Random, name: str) -> int:
-    """Choose one of the ``VALUES`` of the setting ``name``."""
-    return rng.choice(VALUES[name])
+    """Choose one of the ``SIMULATED_VALUES`` of the setting ``name``."""
+    return rng.choice(SIMULATED_VALUES[name])
 
 
 class Tuning:
@@ -100,15 +101,15 @@ class Tuning:
 
     def timing(self, workload: str) -> dict[str, int]:
         """Return the section "timing" of a node's configuration file, in a run of ``workload``."""
-        timing = {name: getattr(self, name) for name in VALUES}
-        del timing["election_spread_percent"], timing["children_max"]
+        # Nodes take most options as they are.  The others get new names here, or in ``topology``.
+        translated = ("election_timeout_ms", "election_spread_percent", "children_max")
+        timing = {name: getattr(self, name) for name in SIMULATED_VALUES if name not in translated}
         if workload == RAW_LOG.name:  # Its final read must return the whole log in one answer.
             del timing["batch_bytes_max"]
-        election_ms = timing.pop("election_timeout_ms")
         return timing | {
-            "election_timeout_min_ms": election_ms,
+            "election_timeout_min_ms": self.election_timeout_ms,
             "election_timeout_max_ms": self.election_timeout_max_ms,
-            "heartbeat_interval_ms": min(_HEARTBEAT_INTERVAL_MS, election_ms // 3),
+            "heartbeat_interval_ms": min(_HEARTBEAT_INTERVAL_MS, self.election_timeout_ms // 3),
         }
 
     def topology(self) -> dict[str, int | str]:

@@ -32,6 +32,7 @@ from hearsay.system_under_test.gossip_raft.runtime.errors import (
 from hearsay.system_under_test.gossip_raft.runtime.wire.client import Connections
 
 STATUS_TIMEOUT_S: Final = 1.0
+"""A node that takes longer is shown as not answering; a guess."""
 WATCH_INTERVAL_S: Final = 0.5
 
 Statuses = Mapping[NodeId, Status | None]

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import signal
-from collections.abc import Iterable, Sequence
+from collections.abc import Sequence
 from contextlib import ExitStack, closing
 from dataclasses import replace
 from pathlib import Path
@@ -68,7 +68,9 @@ def up(
         ports = [reserved.enter_context(closing(ReservedPort())) for _ in range(node_count)]
         addresses = {NodeId(f"n{number}"): port.address for number, port in enumerate(ports)}
         gateway = f"{LOOPBACK}:{gateway_port}"
-        config = Configuration(data / FILE_NAME, "hand", addresses, gateway)
+        config = Configuration(
+            file=data / FILE_NAME, cluster="hand", addresses=addresses, gateway=gateway
+        )
         _write_configuration(config)
         return _run_all(config, data, bug, rebuild=rebuild)
 
@@ -87,7 +89,7 @@ def run_node(name: str, configuration: Path | None, data: Path, *, rebuild: bool
         if node not in config.initial_members:
             raise BadInput(f'{config.file}: "members" lacks {node}; add it there, or name a member')
 
-        if not rebuild and not (data / node / IDENTITY).exists():
+        if not rebuild and not _has_data(data, node):
             if _started_marker(data, node).exists():
                 raise BadInput(
                     f"{data}: {node} has run before, but its data are missing:"
@@ -115,8 +117,10 @@ def run_gateway(configuration: Path | None, data: Path) -> ExitCode:
 
 def _write_configuration(config: Configuration) -> None:
     """Write the configuration file; raise ``BadInput`` rather than replace another cluster's."""
-    other = load_configuration(config.file).cluster if config.file.exists() else config.cluster
-    if other != config.cluster:
+    if (
+        config.file.exists()
+        and (other := load_configuration(config.file).cluster) != config.cluster
+    ):
         raise BadInput(
             f"{config.file}: describes the cluster {other!r}, and would be overwritten; pass this"
             " file with --configuration to run that cluster, or choose another folder with --data"
@@ -127,9 +131,14 @@ def _write_configuration(config: Configuration) -> None:
 def _run_all(config: Configuration, data: Path, bug: str | None, *, rebuild: bool) -> ExitCode:
     nodes = config.initial_members
     has_gateway = config.gateway is not None
-    if _is_new(nodes, data, rebuild=rebuild):
+    _require_consistent_data(nodes, data, rebuild=rebuild)
+    if not any(_has_data(data, node) for node in nodes):
         Terminal().print("The cluster is new and empty.")
     return asyncio.run(_serve(config, data, nodes, bug, rebuild=rebuild, with_gateway=has_gateway))
+
+
+def _has_data(data: Path, node: NodeId) -> bool:
+    return (data / node / IDENTITY).exists()
 
 
 def _started_marker(data: Path, node: NodeId) -> Path:
@@ -193,8 +202,8 @@ async def _serve(
     return ExitCode.VALID if alive else ExitCode.ENVIRONMENT
 
 
-def _is_new(nodes: Iterable[NodeId], data: Path, *, rebuild: bool) -> bool:
-    """Return whether no node has run yet.
+def _require_consistent_data(nodes: Sequence[NodeId], data: Path, *, rebuild: bool) -> None:
+    """Refuse to start a cluster that may have lost data, unless they can be rebuilt.
 
     Raises:
         BadInput: Only some nodes have data, and ``rebuild`` is not set. The nodes without data may
@@ -202,16 +211,15 @@ def _is_new(nodes: Iterable[NodeId], data: Path, *, rebuild: bool) -> bool:
         BadInput: No node has data, and ``rebuild`` is set. An empty cluster would silently replace
             the old one.
     """
-    has_data = {node: (data / node / IDENTITY).exists() for node in nodes}
-    lost = [node for node, has_run in has_data.items() if not has_run]
-    if lost and any(has_data.values()) and not rebuild:
+    lost = [node for node in nodes if not _has_data(data, node)]
+    some_have_data = len(lost) < len(nodes)
+    if lost and some_have_data and not rebuild:
         raise BadInput(
             f"{data}: the data of {', '.join(lost)} are missing, although other nodes have data."
             " To restore lost data, use --rebuild"
         )
-    if rebuild and not any(has_data.values()):
+    if rebuild and not some_have_data:
         raise BadInput(
             f"{data}: --rebuild needs the data of at least one node, but no node has any; without"
             " --rebuild the command creates a new, empty cluster"
         )
-    return not any(has_data.values())

@@ -9,7 +9,7 @@ the *commit point*, the last committed entry, from that source or from gossip.
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Iterator, Mapping
 from itertools import pairwise
 from typing import Final, NamedTuple
 
@@ -63,7 +63,8 @@ def _diagnose_commit_from_source(
 ) -> Diagnosis | None:
     """Blame the node that sent the commit point, if it never had the entry that ``node`` has."""
     index, term, sender = commit.index, commit.term, commit.learned_from
-    if sender not in run.traces or _appends_of(run, sender, index, term):
+    is_node = sender in run.traces  # It may also be "gossip", or nobody.
+    if not is_node or _appends_of(run, sender, index, term):
         return None
 
     source_term = run.log(sender, commit.at).get(index)
@@ -100,7 +101,10 @@ def _diagnose_own_commit(run: ClusterTraces, node: str, commit: Committed) -> Di
     """Quote the rule, and say so if even the source of the entry had not committed it."""
     index, term = commit.index, commit.term
     copies = [copy for copy in _appends_of(run, node, index, term) if copy.at <= commit.at]
-    source = _source_of(run, node, copies[-1]) if copies else ""
+    source = _source_of(run, node, copies[-1]) if copies else None
+    if source is None:
+        return Diagnosis(rule=RULE_FOLLOWER_COMMIT)
+
     points = run.timeline.commit_points.get(source, ())
     known = max((point.value for point in points if point.at <= commit.at), default=None)
     if known is not None and known < index and _appends_of(run, source, index, term):
@@ -121,18 +125,20 @@ def diagnose_entry(run: ClusterTraces, node: str, at_ns: int) -> Diagnosis:
         return NO_DIAGNOSIS
     entry = events[0]
     source = _source_of(run, node, entry)
-    index = entry.index - 1
-    sent = _appends_of(run, source, entry.index, entry.term)
-    if not sent or sent[0].digest != entry.digest:
+    if source is None:
+        return NO_DIAGNOSIS
+    at_source = _appends_of(run, source, entry.index, entry.term)
+    if not at_source or at_source[0].digest != entry.digest:
         return NO_DIAGNOSIS
 
-    own = replay_log(run.events_before(node, entry)).get(index)
-    source_term = replay_log(run.events_before(source, sent[0])).get(index)
-    if None not in {own, source_term} and own != source_term:
+    previous_index = entry.index - 1
+    own_term = replay_log(run.events_before(node, entry)).get(previous_index)
+    source_term = replay_log(run.events_before(source, at_source[0])).get(previous_index)
+    if None not in {own_term, source_term} and own_term != source_term:
         return Diagnosis(
             f"{source} sent entry {entry.index} to {node} as if their logs matched, but the"
             f" entry before it is of term {source_term} on {source}"
-            f" and of term {own} on {node}",
+            f" and of term {own_term} on {node}",
             (source,),
             rule=RULE_REPORT_MISMATCH,
         )
@@ -152,22 +158,19 @@ def diagnose_voters(run: ClusterTraces, nodes: tuple[str, ...], at_ns: int) -> D
         for entry, change in pairwise(trace)
         if isinstance(entry, Appended) and isinstance(change, MembershipChanged)
     }
-    applied = {event.index: event.term for event in _applied_until(run, at_ns)}
+    applied_terms = {event.index: event.term for event in _applied_until(run, at_ns)}
 
     for node in nodes:
-        for event, voters, are_new in _voters_after_loading(run, node, at_ns):
-            # The entries inside the snapshot are those that other nodes have applied.
-            log = replay_log([*run.events_before(node, event), event])
-            first_index = min(log)
-            log |= {index: term for index, term in applied.items() if index < first_index}
+        for loaded in _voters_after_loading(run, node, at_ns):
+            log = _whole_log(run, node, loaded.event, applied_terms)
             changes = [(index, term) for index, term in voters_by_entry if log.get(index) == term]
             if not changes:
                 continue
 
-            index, term = max(changes)
+            index, term = max(changes)  # The latest change of the voters in that log.
             expected = voters_by_entry[index, term]
-            if voters != expected:
-                found = _explain_wrong_voters(run, node, event, voters, are_new=are_new)
+            if loaded.voters != expected:
+                found = _explain_wrong_voters(run, node, loaded)
                 but = f", but entry {index} set the voters to {', '.join(expected)}"
                 return found._replace(
                     description=found.description + but, rule=RULE_VOTERS_FROM_LOG
@@ -175,12 +178,23 @@ def diagnose_voters(run: ClusterTraces, nodes: tuple[str, ...], at_ns: int) -> D
     return NO_DIAGNOSIS
 
 
+def _whole_log(
+    run: ClusterTraces, node: str, event: NodeEvent, applied_terms: Mapping[int, int]
+) -> dict[int, int]:
+    """Return the term of each entry of ``node`` after ``event``, also of those in its snapshot."""
+    log = replay_log([*run.events_before(node, event), event])
+    first_index = min(log)
+    # The entries inside the snapshot are those that other nodes have applied.
+    return log | {index: term for index, term in applied_terms.items() if index < first_index}
+
+
 class _LoadedVoters(NamedTuple):
-    """The ``voters`` of a node after a restart or a snapshot; ``are_new`` if that changed them."""
+    """The ``voters`` of a node after a restart or a snapshot (the ``event``)."""
 
     event: Booted | SnapshotInstalled
     voters: tuple[str, ...]
-    are_new: bool
+    came_with_event: bool
+    """False if the node has only kept the voters that it had."""
 
 
 def _voters_after_loading(run: ClusterTraces, node: str, at_ns: int) -> Iterator[_LoadedVoters]:
@@ -194,39 +208,31 @@ def _voters_after_loading(run: ClusterTraces, node: str, at_ns: int) -> Iterator
 
         if isinstance(event, Booted | SnapshotInstalled):
             new_voters = after.voters if isinstance(after, MembershipChanged) else ()
-            yield _LoadedVoters(event, new_voters or voters, are_new=bool(new_voters))
+            yield _LoadedVoters(event, new_voters or voters, came_with_event=bool(new_voters))
 
 
-def _explain_wrong_voters(
-    run: ClusterTraces,
-    node: str,
-    event: Booted | SnapshotInstalled,
-    voters: tuple[str, ...],
-    *,
-    are_new: bool,
-) -> Diagnosis:
-    """Say how a restart or snapshot (``event``) left ``node`` with the wrong ``voters``.
+def _explain_wrong_voters(run: ClusterTraces, node: str, loaded: _LoadedVoters) -> Diagnosis:
+    """Say how a restart or a snapshot left ``node`` with the wrong voters.
 
-    ``are_new`` is true if the wrong voters came with the snapshot. The node that took the snapshot
-    is then blamed.
+    If they came with the snapshot, the node that took it is blamed.
     """
-    wrong, when = f"the voters {', '.join(voters)}", f"at {format_seconds(event.at)}"
+    event = loaded.event
+    wrong, when = f"the voters {', '.join(loaded.voters)}", f"at {format_seconds(event.at)}"
     if isinstance(event, Booted):
         index = event.snapshot_index
         how = f" from its snapshot of entry {index}" if index else ""
         return Diagnosis(f"{node} restarted {when}{how} with {wrong}", (node,), event.at)
     snapshot = f"a snapshot of entry {event.index}"
-    if not are_new:
+    if not loaded.came_with_event:
         return Diagnosis(
             f"{node} installed {snapshot} {when} but still had {wrong}", (node,), event.at
         )
     source = _source_of(run, node, event)
-    for taken in run.events(source, SnapshotTaken, 0, event.at):
-        if taken.index == event.index:
-            message = (
-                f"{node} installed {snapshot}, which {source} took at {format_seconds(taken.at)}"
-            )
-            return Diagnosis(f"{message} with {wrong}", (source,), taken.at)
+    if source is not None:
+        for taken in run.events(source, SnapshotTaken, 0, event.at):
+            if taken.index == event.index:
+                origin = f"which {source} took at {format_seconds(taken.at)} with {wrong}"
+                return Diagnosis(f"{node} installed {snapshot}, {origin}", (source,), taken.at)
     return Diagnosis(f"{node} installed {snapshot} {when} with {wrong}")
 
 
@@ -245,15 +251,15 @@ def diagnose_snapshot(run: ClusterTraces, node: str, at_ns: int) -> Diagnosis:
             if taken.log_digest == own.log_digest:
                 nodes_by_digest.setdefault(taken.image_digest, set()).add(other)
 
-    # One node is to blame only if there are two digests, and several nodes share the other one.
-    outliers, *others = sorted(nodes_by_digest.values(), key=len)
-    # So ``outliers`` must hold one node, and ``others`` must hold one set of several nodes.
-    if len(outliers) == len(others) == 1 and len(others[0]) > 1:
+    if len(nodes_by_digest) != 2:
+        return NO_DIAGNOSIS
+    minority, majority = sorted(nodes_by_digest.values(), key=len)
+    if len(minority) == 1 and len(majority) > 1:
         message = (
-            f"{format_nodes(others[0])} agree on that snapshot, and"
-            f" only the state of {format_nodes(outliers)} differs"
+            f"{format_nodes(majority)} agree on that snapshot, and"
+            f" only the state of {format_nodes(minority)} differs"
         )
-        return Diagnosis(message, tuple(outliers))
+        return Diagnosis(message, tuple(minority))
     return NO_DIAGNOSIS
 
 
@@ -267,13 +273,13 @@ def _appends_of(run: ClusterTraces, node: str, index: int, term: int) -> list[Ap
     return [entry for entry in entries if (entry.index, entry.term) == (index, term)]
 
 
-def _source_of(run: ClusterTraces, node: str, event: NodeEvent) -> str:
-    """Return the sync source of ``node`` at ``event``; "" if it was leader or had no source."""
+def _source_of(run: ClusterTraces, node: str, event: NodeEvent) -> str | None:
+    """Return the sync source of ``node`` at ``event``; ``None`` if it was leader or had none."""
     if run.role(node, event.at) == "leader":
-        return ""
+        return None
     chosen = [
         earlier.source
         for earlier in run.events_before(node, event)
         if isinstance(earlier, SourceChosen)
     ]
-    return chosen[-1] if chosen else ""
+    return chosen[-1] if chosen else None

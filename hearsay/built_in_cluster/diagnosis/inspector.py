@@ -22,7 +22,7 @@ from hearsay.built_in_cluster.diagnosis.routes import (
     routes_from_traces,
     writes_of,
 )
-from hearsay.built_in_cluster.diagnosis.trace_files import read_traces
+from hearsay.built_in_cluster.diagnosis.trace_files import TraceFiles, read_traces
 from hearsay.built_in_cluster.diagnosis.wrong_answers import TraceDiagnoser
 from hearsay.built_in_cluster.simulated.audits import AUDITS, check_stored_audits
 from hearsay.built_in_cluster.simulated.checks import trace_checks
@@ -65,19 +65,20 @@ class RaftInspector(Inspector):
         return self._diagnoser.diagnose(anomaly)
 
     def warnings(self) -> Sequence[str]:
-        return [*self._traces_and_warnings[1], *self._message_loss_warnings()]
+        return [*self._trace_files.warnings, *self._message_loss_warnings()]
 
     def exercised(self) -> Mapping[str, int]:
         return count_exercised(self.traces())
 
     def traces(self) -> Mapping[str, Sequence[NodeEvent]]:
-        return self._traces_and_warnings[0]
+        return self._trace_files.events
 
     def messages(self, moments: Sequence[int]) -> Messages:
-        """Repeat a simulated run to record its messages.
+        """Repeat a simulated run to record its messages; keep the clients' requests for later.
 
         They are inferred from the traces instead if the run was live, or if the repetition gives a
-        different history (after a code change, say).
+        different history (after a code change, say).  ``routes`` and ``diagnose`` use the requests,
+        so this method is called before them.
         """
         if self.record.is_simulated:
             rerun, captured = capture(read_plan(self._run), moments)
@@ -113,7 +114,7 @@ class RaftInspector(Inspector):
         return RunDirectory(self.directory)
 
     @cached_property
-    def _traces_and_warnings(self) -> tuple[dict[str, Sequence[NodeEvent]], list[str]]:
+    def _trace_files(self) -> TraceFiles:
         return read_traces(self._run, self.record)
 
     @cached_property

@@ -23,6 +23,7 @@ from hearsay.system_under_test.gossip_raft.core.messages import (
     PullTooOld,
     PutEntries,
     ReadKeys,
+    ReadLog,
     RequestVote,
     SnapshotChunk,
     TimeoutNow,
@@ -33,7 +34,7 @@ from hearsay.system_under_test.gossip_raft.simulation.network import SimulatedNe
 from hearsay.system_under_test.gossip_raft.simulation.route import Deliver
 
 CAPTURE_WINDOW_NS: Final = 2_000_000_000
-"""A message is recorded if sent within this time of a moment of interest, such as a violation."""
+"""A message is recorded if it is sent this near to a moment such as a violation; a guess."""
 
 _KIND_OF: Final[dict[type, str]] = {
     **dict.fromkeys((PullEntries, PulledEntries, PullMismatch, PullTooOld), "entries"),
@@ -60,7 +61,7 @@ class CapturedMessages:
     _requests: dict[tuple[str, int], Attempt] = field(default_factory=dict)
 
     def record_send(self, message: Message, now_ns: int) -> None:
-        if type(message.body) in {PutEntries, ReadKeys}:
+        if type(message.body) in {PutEntries, ReadKeys, ReadLog}:
             attempt = Attempt(client=message.source, node=message.target, departed=now_ns)
             self.attempts.append(attempt)
             self._requests[message.source, message.request] = attempt

@@ -9,9 +9,9 @@ it pulls entries.
 
 from __future__ import annotations
 
-from bisect import bisect_left
 from collections.abc import Iterator, Mapping, Sequence
-from typing import Final, TypeAlias
+from itertools import pairwise
+from typing import Final, NamedTuple, TypeAlias
 
 from hearsay.analysis.diagnosis.messages import CLIENTS, Arrow, Messages, nearest_messages
 from hearsay.built_in_cluster.adapter.client_log import Attempt
@@ -83,6 +83,11 @@ def infer_messages(
     return nearest_messages(infer_arrows(traces, history, writes, attempts), moments, remark)
 
 
+class _LeaderCommit(NamedTuple):
+    at: int
+    leader: str
+
+
 class _TraceIndex:
     """An index of when nodes campaigned, won elections, and appended and committed entries.
 
@@ -90,13 +95,14 @@ class _TraceIndex:
         campaigned_at: The time at which a node became a candidate, by node and term.
         elected_at: The time at which a node became leader, by node and term.
         appended: The time at which a node appended an entry: by node, then by index and term.
+        first_commit: When, and by which leader, the commit index was first set to each value.
     """
 
     def __init__(self, traces: Mapping[str, Sequence[NodeEvent]]) -> None:
         self.campaigned_at: dict[tuple[str, int], int] = {}
         self.elected_at: dict[tuple[str, int], int] = {}
         self.appended: dict[str, dict[tuple[int, int], int]] = {}
-        self._leader_commits: list[tuple[int, int, str]] = []  # (index, time, leader)
+        self.first_commit: dict[int, _LeaderCommit] = {}
         for node in sorted(traces):
             entries = self.appended.setdefault(node, {})
             for event in traces[node]:
@@ -108,18 +114,10 @@ class _TraceIndex:
                     case Appended(index=index, term=term):
                         entries[index, term] = event.at
                     case Committed(index=index, leader_term=int()):
-                        self._leader_commits.append((index, event.at, node))
+                        commit = _LeaderCommit(event.at, node)
+                        self.first_commit[index] = min(commit, self.first_commit.get(index, commit))
                     case _:
                         pass
-        self._leader_commits.sort()
-        self._indices = [index for index, _, _ in self._leader_commits]
-
-    def first_commit(self, index: int) -> tuple[int, str] | None:
-        """Return when, and by which leader, the commit index was first set to exactly ``index``."""
-        first = bisect_left(self._indices, index)
-        if first == len(self._indices) or self._indices[first] != index:
-            return None
-        return self._leader_commits[first][1:]
 
 
 def _vote_arrows(node: str, events: Sequence[NodeEvent], cluster: _TraceIndex) -> Iterator[Arrow]:
@@ -154,64 +152,61 @@ def _entry_arrows(node: str, events: Sequence[NodeEvent], cluster: _TraceIndex) 
     Traces do not say when a batch was sent. The arrow starts at the later of two times: when the
     source appended the batch's last entry, and when ``node`` chose that source.
     """
-    source: str | None = None
-    requested_ns = 0
-    is_leader = False
-    batch: list[Appended] = []
-
-    def arrows() -> Iterator[Arrow]:
-        if not batch or source is None or is_leader:
-            return
-        last = batch[-1]
-        appended_ns = cluster.appended.get(source, {}).get((last.index, last.term))
+    for batch in _pulled_batches(events):
+        first, last = batch.entries[0], batch.entries[-1]
+        appended_ns = cluster.appended.get(batch.source, {}).get((last.index, last.term))
         if appended_ns is None or appended_ns > last.at:
-            return
-        what = (
-            f"entry {last.index}"
-            if len(batch) == 1
-            else f"entries {batch[0].index} to {last.index}"
-        )
+            continue
+        what = f"entry {last.index}" if first is last else f"entries {first.index} to {last.index}"
         yield Arrow(
-            departed=max(appended_ns, requested_ns),
+            departed=max(appended_ns, batch.chosen_ns),
             arrived=last.at,
-            source=source,
+            source=batch.source,
             target=node,
             kind="entries",
             text=f"{what} of term {last.term}",
         )
 
-    for event in events:
-        # A batch is the entries that were appended at one instant.
-        if batch and not (isinstance(event, Appended) and event.at == batch[0].at):
-            yield from arrows()
-            batch.clear()
+
+class _Batch(NamedTuple):
+    """Entries that a follower appended at one instant, and when it had chosen their source."""
+
+    entries: list[Appended]
+    source: str
+    chosen_ns: int
+
+
+def _pulled_batches(events: Sequence[NodeEvent]) -> list[_Batch]:
+    batches: list[_Batch] = []
+    chosen: SourceChosen | None = None
+    is_leader = False
+    for previous, event in pairwise((None, *events)):
         match event:
-            case Appended():
-                batch.append(event)
             case SourceChosen():
-                source = event.source
-                requested_ns = event.at
+                chosen = event
             case RoleChanged(role=role):
                 is_leader = role == "leader"
+            case Appended() if chosen is not None and not is_leader:
+                if isinstance(previous, Appended) and previous.at == event.at:
+                    batches[-1].entries.append(event)
+                else:
+                    batches.append(_Batch([event], chosen.source, chosen.at))
             case _:
                 pass
-    yield from arrows()
+    return batches
 
 
 def _commit_arrows(node: str, events: Sequence[NodeEvent], cluster: _TraceIndex) -> Iterator[Arrow]:
     for event in events:
         if not isinstance(event, Committed) or event.leader_term is not None:
             continue
-        commit = cluster.first_commit(event.index)
-        if commit is None:
-            continue
-        committed_ns, leader = commit
-        if committed_ns > event.at or leader == node:
+        commit = cluster.first_commit.get(event.index)
+        if commit is None or commit.at > event.at or commit.leader == node:
             continue
         yield Arrow(
-            departed=committed_ns,
+            departed=commit.at,
             arrived=event.at,
-            source=leader,
+            source=commit.leader,
             target=node,
             kind="commit",
             text=f"entries up to {event.index} are committed",
@@ -254,53 +249,61 @@ def _answer_arrows(
         )
 
 
+class _Handled(NamedTuple):
+    """When a node got a client's request, and when it replied."""
+
+    received_ns: int
+    replied_ns: int
+
+
 def _ack_times(
     traces: Mapping[str, Sequence[NodeEvent]], cluster: _TraceIndex, writes: Mapping[WriteId, int]
-) -> dict[tuple[int, str], tuple[int, int]]:
+) -> dict[tuple[int, str], _Handled]:
     """Map ``(op index of a write, node)`` to when the node appended the write and answered it."""
-    found: dict[tuple[int, str], tuple[int, int]] = {}
+    found: dict[tuple[int, str], _Handled] = {}
     for node in sorted(traces):
         for event in traces[node]:
             if isinstance(event, Answered):
                 op = writes.get((event.client, event.sequence))
                 appended = cluster.appended[node].get((event.index, event.term))
                 if op is not None and appended is not None:
-                    found[op, node] = appended, event.at
+                    found[op, node] = _Handled(appended, event.at)
     return found
 
 
 def _client_arrows(
     attempts: Mapping[int, Sequence[Attempt]],
-    acknowledged: Mapping[tuple[int, str], tuple[int, int]],
+    acknowledged: Mapping[tuple[int, str], _Handled],
 ) -> Iterator[Arrow]:
-    """Yield diagram arrows for each request that a client sent, and for its reply.
-
-    If no trace shows when the node handled a request, assume the middle of the round trip.
-    """
+    """Yield diagram arrows for each request that a client sent, and for its reply."""
     for op in sorted(attempts):
         for attempt in attempts[op]:
-            sent, returned = attempt.departed, attempt.returned
-            middle = None if returned is None else (sent + returned) // 2
-            received_ns, replied_ns = acknowledged.get((op, attempt.node), (middle, middle))
-            # The node's times may belong to another attempt at the same operation.
-            if returned is None or not (
-                received_ns and replied_ns and sent <= received_ns <= replied_ns <= returned
-            ):
-                received_ns = replied_ns = middle
+            handled = _handling_times(attempt, acknowledged.get((op, attempt.node)))
             yield Arrow(
-                departed=sent,
-                arrived=received_ns,
+                departed=attempt.departed,
+                arrived=handled.received_ns if handled else None,
                 source=CLIENTS,
                 target=attempt.node,
                 kind="client",
                 text=f"operation {op} of {attempt.client}",
             )
-            if returned is not None and replied_ns is not None:
+            if handled:
                 yield Arrow(
-                    departed=replied_ns,
-                    arrived=returned,
+                    departed=handled.replied_ns,
+                    arrived=attempt.returned,
                     source=attempt.node,
                     target=CLIENTS,
                     kind="client",
                     text=f"reply to operation {op} of {attempt.client}: {attempt.answer}",
                 )
+
+
+def _handling_times(attempt: Attempt, traced: _Handled | None) -> _Handled | None:
+    """Return the ``traced`` times, or else the middle of the round trip; ``None`` without reply."""
+    if attempt.returned is None:
+        return None
+    # The node's times may belong to another attempt at the same operation.
+    if traced and attempt.departed <= traced.received_ns <= traced.replied_ns <= attempt.returned:
+        return traced
+    middle_ns = (attempt.departed + attempt.returned) // 2
+    return _Handled(middle_ns, middle_ns)

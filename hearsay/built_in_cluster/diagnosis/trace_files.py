@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
+from typing import NamedTuple
 
 from msgspec import structs
 
@@ -13,17 +14,20 @@ from hearsay.store.store import RunDirectory
 from hearsay.store.trace_digests import modified_traces
 
 
-def read_traces(
-    run: RunDirectory, record: RunRecord
-) -> tuple[dict[str, Sequence[NodeEvent]], list[str]]:
-    """Return (the trace events of each node, warnings about missing or incomplete traces).
+class TraceFiles(NamedTuple):
+    """The events of each node, and warnings about missing or incomplete traces."""
 
-    The times of the events are converted to the journal's clock.
+    events: dict[str, Sequence[NodeEvent]]
+    warnings: list[str]
+
+
+def read_traces(run: RunDirectory, record: RunRecord) -> TraceFiles:
+    """Read the traces of a run, and convert their times to the journal's clock.
 
     Raises:
         HistoryError: A trace is malformed.
     """
-    files = run.traces()
+    files = run.complete_traces()
     traces: dict[str, Sequence[NodeEvent]] = {}
     warnings: list[str] = []
     nodes = [f"n{number}" for number in range(record.options.nodes)]
@@ -43,4 +47,4 @@ def read_traces(
         ]
         if trace.torn is not None:
             warnings.append(f"{trace.file}: {trace.torn}")
-    return traces, warnings
+    return TraceFiles(traces, warnings)

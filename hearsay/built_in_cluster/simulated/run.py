@@ -10,7 +10,7 @@ from msgspec import structs
 
 from hearsay.analysis.checker_choice.requested_checkers import checkers_of
 from hearsay.analysis.checks import Evidence, run_checks
-from hearsay.analysis.workload_state import changed_state, state_of
+from hearsay.analysis.workload_state import state_of, state_to_record
 from hearsay.base.files import wrap_os_errors
 from hearsay.base.seeds import RandomStreams, derive_rng
 from hearsay.base.units import Nanos
@@ -209,7 +209,7 @@ def simulate(
         executor.run()
     if driver.user_error is not None:
         raise driver.user_error
-    if state := changed_state(workload, state_before):
+    if state := state_to_record(workload, state_before):
         executor.events.append(WorkloadState(time=Nanos(cluster.scheduler.now), values=state))
     return SimulationResult(
         plan=plan,

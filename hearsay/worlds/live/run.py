@@ -12,7 +12,7 @@ from collections.abc import Callable, Iterator
 from contextlib import AsyncExitStack, ExitStack, contextmanager, suppress
 from functools import partial
 
-from hearsay.analysis.workload_state import changed_state, state_of
+from hearsay.analysis.workload_state import state_of, state_to_record
 from hearsay.base.errors import BadOption, EnvironmentFailure
 from hearsay.base.files import write_atomically
 from hearsay.base.loop_errors import LoopErrors
@@ -247,7 +247,7 @@ def _journaling_state(
     """Journal what the workload notes for its checkers."""
     before = state_of(workload)
     yield
-    if state := changed_state(workload, before):
+    if state := state_to_record(workload, before):
         journal.write(WorkloadState(time=clock.now(), values=state))
 
 

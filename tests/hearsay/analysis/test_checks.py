@@ -12,7 +12,7 @@ import pytest
 from msgspec.structs import replace
 
 import hearsay
-from hearsay.analysis.workload_state import changed_state, state_of, with_recorded_state
+from hearsay.analysis.workload_state import state_of, state_to_record, with_recorded_state
 from hearsay.base.errors import BadInput
 from hearsay.base.units import SECOND, Nanos
 from hearsay.checker.interface.function_checker import CheckerFunction
@@ -92,7 +92,7 @@ class Rows(Workload):
 def state_after_calls(workload: Workload) -> WorkloadState:
     before = state_of(workload)
     list(workload.calls(random.Random(1)))
-    return WorkloadState(time=Nanos(100 * SECOND), values=changed_state(workload, before))
+    return WorkloadState(time=Nanos(100 * SECOND), values=state_to_record(workload, before))
 
 
 @pytest.mark.parametrize("options", [{}, {"rows": 60}])
@@ -152,7 +152,7 @@ def test_state_in_the_class_is_noticed_but_cannot_be_restored() -> None:
 
     before = state_of(workload := Shared())
     workload.sent.append(7)
-    state = WorkloadState(time=Nanos(0), values=changed_state(workload, before))
+    state = WorkloadState(time=Nanos(0), values=state_to_record(workload, before))
     assert with_recorded_state(workload, [state]) is workload
     Shared.sent.clear()
     with pytest.raises(BadInput, match=r"self\.sent .* not in its class"):

@@ -12,7 +12,7 @@ from typing import Final, TypeAlias
 from msgspec import structs
 
 from hearsay.base.units import PPM, SECOND
-from hearsay.built_in_cluster.adapter.tuning import ENTRIES_BYTES_MAX, sample_setting
+from hearsay.built_in_cluster.adapter.tuning import SMALL_BATCH_BYTES, sample_setting
 from hearsay.nemesis.planning.plan import FaultTiming
 from hearsay.options.options import RunOptions
 from hearsay.system_under_test.gossip_raft.runtime.limits import Limits
@@ -104,6 +104,6 @@ def sample_compaction(rng: random.Random) -> NodeSettings:
 def sample_byte_limits(rng: random.Random) -> NodeSettings:
     """Pick byte limits for batches and uncommitted entries, so low that busy nodes hit them."""
     return {
-        "batch_bytes_max": ENTRIES_BYTES_MAX,
+        "batch_bytes_max": SMALL_BATCH_BYTES,
         "uncommitted_bytes_max": sample_setting(rng, "uncommitted_bytes_max"),
     }

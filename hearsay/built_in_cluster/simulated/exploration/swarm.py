@@ -18,7 +18,7 @@ from msgspec import structs
 from hearsay.base.errors import BadOption
 from hearsay.base.seeds import derive_rng
 from hearsay.base.units import MS, SECOND, US
-from hearsay.built_in_cluster.adapter.tuning import ENTRIES_BYTES_MAX, sample_setting
+from hearsay.built_in_cluster.adapter.tuning import SMALL_BATCH_BYTES, sample_setting
 from hearsay.built_in_cluster.simulated.exploration.sampled_settings import (
     NodeSettings,
     PlanDraft,
@@ -398,7 +398,7 @@ def _fit_to_load(draft: PlanDraft) -> PlanDraft:
     # An answer must be possible within one attempt, which gets half of the call's time-out.
     timeout_ms = max(options.operation_timeout_ms, 2 * _call_latency_ns(network, disk) // MS)
     has_small_batches = "batch_bytes_max" in node and not draft.padding_bytes
-    limit_bytes = 3 * ENTRIES_BYTES_MAX // 2 if has_small_batches else None
+    limit_bytes = 3 * SMALL_BATCH_BYTES // 2 if has_small_batches else None
     return replace(
         draft,
         options=structs.replace(options, operation_timeout_ms=timeout_ms),

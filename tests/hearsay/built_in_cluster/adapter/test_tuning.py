@@ -7,7 +7,7 @@ from pathlib import Path
 import pytest
 
 from hearsay.base.names import NodeId
-from hearsay.built_in_cluster.adapter.tuning import VALUES
+from hearsay.built_in_cluster.adapter.tuning import SIMULATED_VALUES
 from hearsay.built_in_cluster.simulated.exploration.swarm import sample_plan
 from hearsay.built_in_cluster.system import GossipRaft
 from hearsay.system_under_test.gossip_raft.core.config import NodeConfig
@@ -32,9 +32,9 @@ def node_config(folder: Path, settings: dict[str, int]) -> NodeConfig:
     return load_configuration(folder / FILE_NAME).node_config(node)
 
 
-@pytest.mark.parametrize("name", VALUES)
+@pytest.mark.parametrize("name", SIMULATED_VALUES)
 def test_each_value_gives_a_node_another_configuration(name: str, tmp_path: Path) -> None:
-    values = {*VALUES[name], getattr(GossipRaft(), name)}
+    values = {*SIMULATED_VALUES[name], getattr(GossipRaft(), name)}
     assert len({node_config(tmp_path, {name: value}) for value in values}) == len(values)
 
 
@@ -42,7 +42,7 @@ def test_simulated_runs_vary_the_same_fields(tmp_path: Path) -> None:
     usual = node_config(tmp_path, {})
     live = {
         field
-        for name, values in VALUES.items()
+        for name, values in SIMULATED_VALUES.items()
         for config in (node_config(tmp_path, {name: value}) for value in values)
         for field in NodeConfig.__slots__
         if getattr(config, field) != getattr(usual, field)

@@ -143,7 +143,7 @@ def test_a_nodes_log_is_reported_on_the_clock_of_the_run(run: RunDirectory, tmp_
     copy.mkdir()
     for path in (run.record, run.journal):
         (copy / path.name).write_bytes(path.read_bytes())
-    for node, trace in run.traces().items():
+    for node, trace in run.complete_traces().items():
         (copy / "nodes" / node).mkdir(parents=True)
         (copy / "nodes" / node / "trace.jsonl").write_bytes(trace.read_bytes())
     origin = run.read_record().clock_origin_ns

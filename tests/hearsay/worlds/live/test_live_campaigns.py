@@ -88,7 +88,7 @@ def test_a_campaign_on_the_correct_cluster_is_valid_and_checked_alike_again(tmp_
     assert len(history.faults) >= 1
     assert [event.caught_up for event in journal.events if isinstance(event, LagChecked)] == [True]
     assert run.report.stat().st_size > 10_000
-    assert sorted(run.traces()) == ["n0", "n1", "n2"]
+    assert sorted(run.complete_traces()) == ["n0", "n1", "n2"]
     assert processes_of(run.path) == []
     first = run.verdict.read_bytes()
     assert hearsay_here("check", run.path).returncode == 0
