@@ -40,7 +40,8 @@ class Caller:
 
     Attributes:
         is_exhausted: Whether ``generator`` has run out of calls.
-        repeats_reads: See ``Context``.
+        repeats_reads: True in a thorough round of the final reads; generators find it in their
+            ``Context``.
     """
 
     def __init__(
@@ -101,26 +102,33 @@ class Caller:
         if isinstance(decision, Exhausted):
             self.is_exhausted = True
 
-    def invoke_due(self, *, timeout_ns: int = 0) -> None:
-        """Make all calls that are due; ``timeout_ns`` may give them more time than usual."""
+    def invoke_due(self, *, timeout_min_ns: int = 0) -> None:
+        """Make all calls that are due, and give each at least ``timeout_min_ns``."""
         state, processes = self._state, self._processes
         state.retry_at = FOREVER
+        if state.is_aborted:
+            return
+
         reads_back = state.phase is Phase.MAIN and self._read_back.has_work
         if reads_back:
             self._invoke_read_back()
 
         while processes.free:
             decision, successor = self.peek(self.generator, processes.free)
-            if (
-                reads_back
-                and isinstance(decision, Invoke)
-                and self._waits_for_read_back(decision.call)
-            ):
-                return
+            if reads_back and isinstance(decision, Invoke):
+                # The call could overwrite a key that must be read back first.
+                until = self._read_back.hold_back(
+                    decision.call, processes.free_by_node(), state.now
+                )
+                if until is not None:
+                    state.retry_at = until
+                    self._invoke_read_back()
+                    return  # The successor is dropped, so the generator offers this call again.
+
             self.generator = successor
             match decision:
                 case Invoke():
-                    self._dispatch(decision, timeout_ns=timeout_ns)
+                    self._dispatch(decision, timeout_min_ns=timeout_min_ns)
                 case Pending(until=until):
                     state.retry_at = until
                     return
@@ -132,21 +140,21 @@ class Caller:
 
     def invoke_burst(self, nodes: Collection[str]) -> None:
         """Let every idle process at ``nodes`` make a call, whatever the rate."""
-        paced, processes = self.generator, self._processes
-        if not isinstance(paced, Stagger):
+        rate_limited, processes = self.generator, self._processes
+        if not isinstance(rate_limited, Stagger):
             return  # A script has no rate, and it has the calls of its bursts already.
 
         idle = [
             process for process in processes.free if f"n{processes.node_index(process)}" in nodes
         ]
-        workload = paced.inner
-        while idle:
+        workload = rate_limited.inner
+        while idle and not self._state.is_aborted:
             decision, workload = self.peek(workload, idle)
             if not isinstance(decision, Invoke):
                 break
             self._dispatch(decision)
             idle = [process for process in idle if process != decision.process]
-        self.generator = structs.replace(paced, inner=workload)
+        self.generator = structs.replace(rate_limited, inner=workload)
 
     def record_call(self, process: ProcessId, call: Call, outcome: Outcome) -> None:
         """Tell the generator that one of its calls has ended."""
@@ -156,21 +164,9 @@ class Caller:
         except Exception as error:  # noqa: BLE001  # See the docstring of the class.
             self._state.abort_for_error("the generator", error)
 
-    def _dispatch(self, decision: Invoke, *, timeout_ns: int = 0) -> None:
+    def _dispatch(self, decision: Invoke, *, timeout_min_ns: int = 0) -> None:
         self._on_invocation(self._processes.next_op, decision.call, self._state.now)
-        self._processes.dispatch(decision, self._state.now, timeout_ns=timeout_ns)
-
-    def _waits_for_read_back(self, call: Call) -> bool:
-        """Return whether ``call`` could overwrite a key that must be read back first.
-
-        If so, send those reads, and set the time at which the generator is asked again.
-        """
-        until = self._read_back.delays(call, self._processes.free_by_node(), self._state.now)
-        if until is None:
-            return False
-        self._state.retry_at = until
-        self._invoke_read_back()
-        return True
+        self._processes.dispatch(decision, self._state.now, timeout_min_ns=timeout_min_ns)
 
     def _invoke_read_back(self) -> None:
         for read in self._read_back.take_reads(self._processes.free_by_node()):

@@ -14,6 +14,7 @@ from hearsay.system_under_test.interface.system import System
 
 RECOVERY_MAX: Final = Nanos(round(System.recovery_timeout_s * SECOND))
 FINAL_MAX: Final = Nanos(20 * SECOND)
+"""A round of the final reads ends if it has shown nothing new for this long; a guess."""
 FAILOVER_TIME_NS: Final = 12 * SECOND
 """The default of ``--failover-time``.  The planned lengths of random faults are meant for it."""
 

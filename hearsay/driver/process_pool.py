@@ -118,15 +118,15 @@ class ProcessPool:
         for process in self.free:
             self._outbox.add(CloseClient(process))
 
-    def dispatch(self, invoke: Invoke, now: Nanos, *, timeout_ns: int = 0) -> None:
-        """Journal a call of a free process, and send it; ``timeout_ns`` may give it more time."""
+    def dispatch(self, invoke: Invoke, now: Nanos, *, timeout_min_ns: int = 0) -> None:
+        """Journal a call of a free process, and send it; it gets at least ``timeout_min_ns``."""
         process, call, op = invoke.process, invoke.call, self.next_op
         self.free.remove(process)
         if not self.free:
             self._all_busy_since = now
 
         due = Nanos(now + self._options.operation_timeout)
-        deadline = max(due, Nanos(now + timeout_ns))
+        deadline = max(due, Nanos(now + timeout_min_ns))
         node = self.node_index(process)
         self.in_flight.add(process, CallInFlight(op, call, node, due=due, deadline=deadline))
         self.calls.append(call)

@@ -13,7 +13,7 @@ from hearsay.histories.cluster.event import Note, Topic
 from hearsay.histories.op import FOREVER
 
 RETRY_INTERVAL: Final = Nanos(100 * MS)
-"""The time between attempts, after healing, to reach all nodes and to get a call answered."""
+"""The time between attempts, after healing, to reach the nodes and get an answer; a guess."""
 
 Waiting: TypeAlias = Iterator[None]
 """A step at the end of a run.  It yields whenever it has to wait for the next ``Driver.poll``."""
@@ -30,7 +30,7 @@ class Phase(Enum):
     FINAL = "final reads"
     RECOVERING = "waiting for the system to serve all calls"
     CHECKING_LAG = "waiting for the nodes to agree"
-    ENDING = "ending"
+    CLOSING = "ending"
     FINISHED = "finished"
 
 

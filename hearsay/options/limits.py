@@ -17,6 +17,7 @@ from hearsay.histories.text.formatting import natural_key
 from hearsay.options.option_types import DAY_S, AllowedRange
 from hearsay.options.options import OPTIONS
 
+# These limits only catch typing errors, so they are guesses far above any real use.
 SEEDS_MAX: Final = 100_000_000
 OPERATIONS_MAX: Final = 100_000_000
 

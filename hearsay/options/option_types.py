@@ -14,7 +14,10 @@ from hearsay.base.durations import parse_duration, parse_whole_duration
 from hearsay.base.errors import BadInput, BadOption
 
 NODES_MAX: Final = 50
+"""More nodes than this would hardly fit on one machine; a guess."""
 DAY_S: Final = 24 * 3600
+_SMALL_RANGE_MAX: Final = 50
+"""A message names a range in full if it ends here or earlier, and else only the violated end."""
 
 
 class AllowedRange(Struct, frozen=True):
@@ -37,8 +40,7 @@ class AllowedRange(Struct, frozen=True):
             return None
 
         shown = str(value) if isinstance(value, int) else f"{value:g}"
-        # A small range of any option is named in full; of a large one, only the violated end.
-        if self.maximum <= NODES_MAX:
+        if self.maximum <= _SMALL_RANGE_MAX:
             return f"{shown} is not between {self.minimum:g} and {self.maximum:g}"
         if value > self.minimum:
             return f"{shown} is more than {self.maximum:,}{self.unit}"
@@ -116,7 +118,7 @@ def _parse_fault_kinds(flag: str, value: object, _others: object) -> Any:
     return tuple(kinds)
 
 
-def _assignments(flag: str, value: Any, _others: object) -> list[str]:
+def _as_assignment_texts(flag: str, value: Any, _others: object) -> list[str]:
     """Return a mapping, one text or several texts as a list of "NAME=VALUE" texts."""
     if isinstance(value, Mapping):
         return [f"{name}={setting}" for name, setting in value.items()]
@@ -131,10 +133,10 @@ def setting_key(text: str) -> str:
     return text.partition("=")[0].replace("_", "-")
 
 
-def _parse_assignments(flag: str, value: object, others: object) -> dict[str, str]:
+def _as_assignment_dict(flag: str, value: object, others: object) -> dict[str, str]:
     """Parse the "NAME=VALUE" settings of a system or a machine, which checks them later."""
     settings: dict[str, str] = {}
-    for text in _assignments(flag, value, others):
+    for text in _as_assignment_texts(flag, value, others):
         name, equals, setting = text.partition("=")
         if not equals:
             raise BadInput(f"{flag} {name}: it has no value; write NAME=VALUE")
@@ -148,5 +150,5 @@ SECONDS: Final = OptionParser(float | str, _seconds)
 MILLISECONDS: Final = OptionParser(float | str, _milliseconds)
 CLIENT_COUNT: Final = OptionParser(int | str, _parse_concurrency)
 FAULT_LIST: Final = OptionParser(str, _parse_fault_kinds)
-ASSIGNMENTS: Final = OptionParser(list[str], _assignments)
-NAMED_VALUES: Final = OptionParser(list[str], _parse_assignments)
+ASSIGNMENT_TEXTS: Final = OptionParser(list[str], _as_assignment_texts)
+ASSIGNMENT_DICT: Final = OptionParser(list[str], _as_assignment_dict)

@@ -19,12 +19,12 @@ from msgspec import NODEFAULT, Struct, structs
 from hearsay.base.seeds import derive_rng
 from hearsay.options.ineffective import without_ineffective
 from hearsay.options.option_types import (
-    ASSIGNMENTS,
+    ASSIGNMENT_DICT,
+    ASSIGNMENT_TEXTS,
     CLIENT_COUNT,
     DAY_S,
     FAULT_LIST,
     MILLISECONDS,
-    NAMED_VALUES,
     NODES_MAX,
     SECONDS,
     AllowedRange,
@@ -152,7 +152,7 @@ class RunOptions(Struct, frozen=True, kw_only=True):
             metavar="NAME=VALUE",
             only_live=True,
             group=SYSTEM,
-            parser=NAMED_VALUES,
+            parser=ASSIGNMENT_DICT,
         ),
     ] = {}
     network: Annotated[
@@ -327,7 +327,7 @@ class RunOptions(Struct, frozen=True, kw_only=True):
             plural="options",
             metavar="NAME=VALUE",
             group=CLIENTS,
-            parser=ASSIGNMENTS,
+            parser=ASSIGNMENT_TEXTS,
         ),
     ] = msgspec.field(default={}, name="options")
     bug: Annotated[
@@ -356,7 +356,7 @@ class RunOptions(Struct, frozen=True, kw_only=True):
             " 'hearsay docs deterministic' lists the names. Can be given several times.",
             metavar="NAME=VALUE",
             only_live=True,
-            parser=NAMED_VALUES,
+            parser=ASSIGNMENT_DICT,
         ),
     ] = {}
     inspector: str = ""

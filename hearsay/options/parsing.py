@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Collection, Mapping
 from types import NoneType
-from typing import Any, Final, get_args
+from typing import Any, Final, NamedTuple, get_args
 
 from hearsay.base.errors import BadInput, BadOption
 from hearsay.base.loading import is_import_path
@@ -44,37 +44,57 @@ def parse_options(raw: Mapping[str, Any], objects: UserObjects = NO_OBJECTS) -> 
             names it.
     """
     raw = normalize_options(raw)
-    given: dict[str, Any] = {}
-    for name, value in raw.items():
-        option = _BY_SPELLING[name]
-        is_optional = NoneType in get_args(option.type)
-        if not (is_optional and value == "none"):  # TOML has no null, so "none" stands for it.
-            given[option.field] = value
-
-    # The workload is a stock one, perhaps under an alias that implies ``preset`` options, or else
-    # the user's own.  Either way, ``given["workload"]`` ends up as its plain name.
-    chosen: str | Workload | None = given.get("workload")
-    preset: Mapping[str, Setting] = {}
-    if isinstance(chosen, str) and not is_import_path(chosen):
-        alias = resolve_alias(chosen, is_foreign=False)
-        if alias.workload != chosen:
-            given["workload_alias"] = chosen
-        given["workload"] = chosen = alias.workload
-        preset = alias.settings
-    elif isinstance(chosen, str):
-        given["workload_place"] = absolute_import_path(chosen)
-        chosen = load_workload(given["workload_place"], parse_system_settings(raw), objects)
-        given["workload"] = chosen.name
+    given = _by_field(raw)
+    chosen = _choose_workload(given.get("workload"), raw, objects)
+    given |= chosen.fields
 
     for option in OPTIONS.values():
         if option.field in given:
             given[option.field] = option.parse(given[option.field], given)
     if "workload_options" in given:  # Only the workload knows the types of its options.
-        given["workload_options"] = parse_workload_options(chosen, given["workload_options"])
+        given["workload_options"] = parse_workload_options(
+            chosen.workload, given["workload_options"]
+        )
     _require_agreement(raw, given)
-    if preset:
-        given["workload_options"] = {**preset, **given.get("workload_options", {})}
+    if chosen.preset:
+        given["workload_options"] = {**chosen.preset, **given.get("workload_options", {})}
     return given
+
+
+def _by_field(raw: Mapping[str, Any]) -> dict[str, Any]:
+    """Return the values, still unparsed, under the names of the fields of ``RunOptions``."""
+    values = {}
+    for name, value in raw.items():
+        option = _BY_SPELLING[name]
+        is_optional = NoneType in get_args(option.type)
+        if not (is_optional and value == "none"):  # TOML has no null, so "none" stands for it.
+            values[option.field] = value
+    return values
+
+
+class _ChosenWorkload(NamedTuple):
+    """A workload, the ``fields`` of ``RunOptions`` that name it, and the options of its alias."""
+
+    workload: str | Workload | None
+    fields: Mapping[str, str] = {}
+    preset: Mapping[str, Setting] = {}
+
+
+def _choose_workload(
+    name: str | Workload | None, raw: Mapping[str, Any], objects: UserObjects
+) -> _ChosenWorkload:
+    if not isinstance(name, str):
+        return _ChosenWorkload(name)
+    if is_import_path(name):
+        import_path = absolute_import_path(name)
+        loaded = load_workload(import_path, parse_system_settings(raw), objects)
+        return _ChosenWorkload(loaded, {"workload_place": import_path, "workload": loaded.name})
+
+    alias = resolve_alias(name, is_foreign=False)
+    fields = {"workload": alias.workload}
+    if alias.workload != name:
+        fields["workload_alias"] = name
+    return _ChosenWorkload(alias.workload, fields, alias.settings)
 
 
 def normalize_options(raw: Mapping[str, Any]) -> dict[str, Any]:
@@ -111,24 +131,24 @@ def _require_agreement(raw: Mapping[str, Any], given: Mapping[str, Any]) -> None
         ("--reads", "reads", raw.get("reads")),
         ("--option", "retries", given.get("workload_options", {}).get("retries")),
     )
+    settings = given.get("settings", {})
     for flag, name, value in shortcuts:
-        setting = given.get("settings", {}).get(name, value)
-        if value is not None and setting != value:
-            raise BadOption(
-                flag, f"{name}={value} contradicts --set {name}={setting}; give only one of them"
-            )
+        if value is not None and name in settings and settings[name] != value:
+            contradiction = f"{name}={value} contradicts --set {name}={settings[name]}"
+            raise BadOption(flag, f"{contradiction}; give only one of them")
 
 
-def refuse_ineffective(*runs: GivenOptions, among: Collection[str] = _BY_SPELLING.keys()) -> None:
+def refuse_ineffective(*runs: GivenOptions, among: Collection[str] | None = None) -> None:
     """Raise ``BadInput`` if the user gave an option that has an effect in none of ``runs``.
 
-    Only the options whose identifiers are in ``among`` are refused.
+    If ``among`` is given, only the options with these identifiers are refused.
     """
-    for option in (option for option in OPTIONS.values() if option.identifier in among):
-        reasons = [
-            ineffective_options(given).get(option.field) for given in runs if option.field in given
-        ]
-        if reasons and all(reasons):
+    for option in OPTIONS.values():
+        runs_with_option = [given for given in runs if option.field in given]
+        if not runs_with_option or (among is not None and option.identifier not in among):
+            continue
+        reasons = [ineffective_options(given).get(option.field) for given in runs_with_option]
+        if all(reasons):
             raise BadOption(f"--{option.name}", str(reasons[0]))
 
 

@@ -20,9 +20,15 @@ class UserObjects:
     system: System | None = None
     workload: Workload | None = None
     has_workload_path: bool = False
-    """True if the workload was given by an import path, which may name another system's."""
+    """True if the user gave the workload as a path, such as ``other.py:system.workloads[bank]``.
+
+    It is then loaded from that file, and not looked up in ``system``.
+    """
     used_workload: Workload | None = None
-    """The workload of a run that is over, with its options and all that it has noted."""
+    """The very object that a finished run has used.
+
+    Its checkers need what it has noted during the run, so it is not loaded or configured again.
+    """
 
 
 NO_OBJECTS: Final = UserObjects()

@@ -26,9 +26,9 @@ from hearsay.histories.calls.call import Call
 from hearsay.options.options import RunOptions
 from hearsay.options.user_objects import NO_OBJECTS, UserObjects
 from hearsay.system_under_test.interface.system import System
+from hearsay.workloads import catalogue
 from hearsay.workloads.aliases import resolve_alias
 from hearsay.workloads.base import Workload
-from hearsay.workloads.catalogue import clients, settings, workload, workload_names
 from hearsay.workloads.client_options import ClientOptions
 from hearsay.workloads.errors import BadSetting, UnknownWorkload
 from hearsay.workloads.options import Setting, with_settings
@@ -52,7 +52,7 @@ def workload_of(options: RunOptions, objects: UserObjects = NO_OBJECTS) -> Workl
         else load_workload(import_path, options.settings, objects)
     )
     with _wrap_workload_errors():
-        return workload(chosen, options.workload_options)
+        return catalogue.workload(chosen, options.workload_options)
 
 
 def parse_workload_options(name: str | Workload | None, texts: Iterable[str]) -> dict[str, Setting]:
@@ -61,13 +61,13 @@ def parse_workload_options(name: str | Workload | None, texts: Iterable[str]) ->
     Raises ``BadInput`` if an option is wrong.
     """
     with _wrap_workload_errors():
-        return settings(name, texts)
+        return catalogue.settings(name, texts)
 
 
 def client_options_of(options: RunOptions) -> ClientOptions:
     """Return the client settings of a run; raise ``BadInput`` if one is out of range."""
     with _wrap_workload_errors():
-        return clients(options.workload_options)
+        return catalogue.clients(options.workload_options)
 
 
 def load_workload(
@@ -138,9 +138,12 @@ def stock_name(name: str) -> str:
 def validate_workload(chosen: Workload) -> Workload:
     """Return ``chosen``; raise ``UserCodeFailed`` if something is missing or of the wrong kind."""
     kind = type(chosen)
-    method = kind.calls if kind.generator is Workload.generator else kind.generator
-    if method is Workload.calls:
+    has_generator = kind.generator is not Workload.generator
+    has_calls = kind.calls is not Workload.calls
+    if not has_generator and not has_calls:
         raise UserCodeFailed(f"{kind.__name__} needs a method calls(rng), or generator(rng)")
+
+    method = kind.generator if has_generator else kind.calls  # Errors point to its line.
     with wrap_user_errors(f"the workload {kind.__name__}", method):
         problem = _validation_error(chosen)
     if problem:
@@ -154,7 +157,7 @@ def _wrap_workload_errors() -> Iterator[None]:
     try:
         yield
     except UnknownWorkload as error:
-        raise BadOption("--workload", not_one_of(error.name, workload_names())) from error
+        raise BadOption("--workload", not_one_of(error.name, catalogue.workload_names())) from error
     except BadSetting as error:
         raise BadOption("--option", str(error)) from error
 
@@ -204,7 +207,8 @@ def _misspelt_member(chosen: Workload) -> str:
     """Name an attribute that seems to be a misspelling of a member of ``Workload``; else ""."""
     for member in ("model", "checkers", "final_calls"):
         # Misspelt, one of these would be left out silently, and the run might be valid without it.
-        if getattr_static(chosen, member) is getattr(Workload, member):
+        is_inherited = getattr_static(chosen, member) is getattr(Workload, member)
+        if is_inherited:
             own = [name for name in set(dir(chosen)) - set(dir(Workload)) if name[0] != "_"]
             if typos := get_close_matches(member, own, n=1, cutoff=0.9):
                 return f".{typos[0]} means nothing to Hearsay; did you mean {member}?"

@@ -33,33 +33,47 @@ def with_defaults(
     The result always names a workload, because parsing ``--option`` depends on the workload.
     Raises ``BadInput`` if the system cannot be loaded, or does not list that workload.
     """
-    explicit = normalize_options(raw_options)
-    # TOML has no null, so "none" means that an option is not given.
-    name = explicit.get("system", "none")
-    name = OPTIONS["system"].default if name == "none" else name
-    system = with_settings(load_system(name, objects), parse_system_settings(explicit))
+    options = normalize_options(raw_options)
+    name = options["system"] if _is_given(options, "system") else OPTIONS["system"].default
+    system = load_system(name, objects)
+    settings = parse_system_settings(options)
+    system = with_settings(system, settings)
     validate_system(system)
     if name == BUILT_IN:  # Its simulator and its diagnoses read these two among the run's options.
-        settings = parse_system_settings(explicit)
-        explicit = {key: settings[key] for key in ("bug", "reads") if key in settings} | explicit
+        options = {key: settings[key] for key in ("bug", "reads") if key in settings} | options
 
-    workload = _workload_for(system, explicit.pop("workload", None))
+    workload = _workload_for(system, options.pop("workload", None))
     if isinstance(workload, Workload):
         import_path = SYSTEMS[name].module if name in SYSTEMS else name
         workload = workload_import_path(import_path, workload)
-    elif isinstance(workload, str) and (
-        defaults := system.defaults.options.get(stock_name(workload))
-    ):
-        given = parse_options({"workload": workload, "option": explicit.get("option")})
-        explicit["option"] = {**defaults, **given.get("workload_options", {})}
+    elif isinstance(workload, str):
+        options = _with_default_workload_options(options, system, workload)
 
-    nodes = count_nodes(system, explicit.get("nodes"))
-    if isinstance(explicit.get("concurrency"), str):  # "2n" needs the number of nodes.
+    # This respects the user's number of nodes, and is ``None`` if Hearsay's default applies.
+    nodes = count_nodes(system, options.get("nodes"))
+    if isinstance(options.get("concurrency"), str):  # "2n" needs the number of nodes.
         nodes = nodes or OPTIONS["nodes"].default
+
     implied = defaults_of(system, nodes)
-    if explicit.get("schedule", "none") != "none":
+    if _is_given(options, "schedule"):
         implied.pop("faults", None)
-    return {"workload": workload, **implied, **explicit, "nodes": nodes}
+    return {"workload": workload, **implied, **options, "nodes": nodes}
+
+
+def _is_given(options: Mapping[str, Any], name: str) -> bool:
+    # TOML has no null, so "none" means that an option is not given.
+    return name in options and options[name] != "none"
+
+
+def _with_default_workload_options(
+    options: dict[str, Any], system: System, workload: str
+) -> dict[str, Any]:
+    defaults = system.defaults.options.get(stock_name(workload))
+    if not defaults:
+        return options
+    # Parse the user's ``--option`` texts, so that they replace the defaults by name.
+    given = parse_options({"workload": workload, "option": options.get("option")})
+    return {**options, "option": {**defaults, **given.get("workload_options", {})}}
 
 
 def defaults_of(system: System, nodes: object) -> dict[str, Any]:

@@ -28,7 +28,7 @@ from hearsay.planning.schedule_file import load_schedule
 from hearsay.store.store import RunDirectory
 
 ALL_FAULTS_CONCURRENCY: Final = 3
-"""The default limit on simultaneous faults with ``--faults all``."""
+"""The default limit on simultaneous faults with ``--faults all``; a guess."""
 
 FAULT_MARGIN_S: Final = (
     FaultTiming().first_ns + FaultTiming().recovery_ns + FaultTiming().tail_ns

@@ -27,6 +27,7 @@ from hearsay.options.system_table import SYSTEMS
 from hearsay.options.user_objects import NO_OBJECTS, UserObjects
 from hearsay.options.workload_file import absolute_import_path
 from hearsay.store.project import source_file
+from hearsay.store.record import RunRecord
 from hearsay.store.store import RunDirectory
 from hearsay.system_under_test.interface.addresses import uses_hosts
 from hearsay.system_under_test.interface.definition import (
@@ -73,7 +74,7 @@ def system_directory(import_path: str) -> Path:
 
 
 def code_overrides(system: str | None, run: RunDirectory) -> dict[str, object]:
-    """Return the options of ``run`` that ``--system`` replaces, as ``store.project`` takes them.
+    """Return the fields of ``RunOptions`` that change if a stored run gets ``--system fixed.py``.
 
     Raises:
         BadInput: The system cannot be loaded, or the run was simulated.
@@ -87,21 +88,32 @@ def code_overrides(system: str | None, run: RunDirectory) -> dict[str, object]:
     import_path = absolute_import_path(
         SYSTEMS[system].module if system in SYSTEMS else system, "system"
     )
-    expanded: dict[str, object] = {
+    changed: dict[str, object] = {
         "system": system if system in SYSTEMS else import_path,
         "inspector": inspector_of(load_system(system)),
         "images": {},
     }
+    if workload := _workload_in_new_system(record, import_path):
+        changed["workload_place"] = workload
+    return changed
 
-    # A workload that came with the old system is now taken from the new one.
-    workload = record.options.workload_place or ""
+
+def _workload_in_new_system(record: RunRecord, new_system: str) -> str | None:
+    """Return the new import path of the run's workload, if that came with the run's system."""
+    workload = record.options.workload_place
+    if not workload:
+        return None
+
+    # "old.py:system.workloads[bank]" becomes "new.py:system.workloads[bank]".
     if listed := re.search(r"\.workloads\[[\w-]+]$", workload):
-        expanded["workload_place"] = import_path + listed[0]
-    elif workload and source_file(workload) == source_file(record.system_place):
-        expanded["workload_place"] = (
-            f"{import_path.rpartition(':')[0]}:{workload.rpartition(':')[2]}"
-        )
-    return expanded
+        return new_system + listed[0]
+
+    # "old.py:Bank" becomes "new.py:Bank".
+    if source_file(workload) == source_file(record.system_place):
+        new_file, _, _ = new_system.rpartition(":")
+        _, _, name = workload.rpartition(":")
+        return f"{new_file}:{name}"
+    return None
 
 
 def system_for(options: RunOptions, objects: UserObjects = NO_OBJECTS) -> System:
@@ -110,15 +122,15 @@ def system_for(options: RunOptions, objects: UserObjects = NO_OBJECTS) -> System
     validate_system(system)
 
     # These options are short for settings of the built-in cluster.
-    built_in_only = {
-        "--bug": options.bug,
-        "--reads": None if options.reads == OPTIONS["reads"].default else options.reads,
-        "--option retries": options.workload_options.get("retries"),
-    }
-    for flag, value in built_in_only.items():
+    reads = None if options.reads == OPTIONS["reads"].default else options.reads
+    shortcuts = (
+        ("--bug", "bug", options.bug),
+        ("--reads", "reads", reads),
+        ("--option retries", "retries", options.workload_options.get("retries")),
+    )
+    for flag, name, value in shortcuts:
         if value is None:
             continue
-        name = flag.split()[-1].lstrip("-")
         if name not in options_of(system):
             raise BadOption(
                 flag, f"works only with the built-in cluster, not with {options.system}"
@@ -135,9 +147,10 @@ def system_for(options: RunOptions, objects: UserObjects = NO_OBJECTS) -> System
 
 def _check_hosts_are_possible(system: System, options: RunOptions) -> None:
     name = type(system).__name__
-    declaration = "loopback_ports" if system.loopback_ports else "host_names"
-    if getattr(system, declaration):
-        cause, remedy = f"{name}.{declaration}", "remove it"
+    if system.loopback_ports:
+        cause, remedy = f"{name}.loopback_ports", "remove it"
+    elif system.host_names:
+        cause, remedy = f"{name}.host_names", "remove it"
     else:
         cause, remedy = "--network hosts", "use --network proxies"
 
@@ -197,15 +210,19 @@ def count_nodes(system: System, requested: int | None) -> int | None:
     Raises:
         BadInput: The roles of ``system`` are wrong, or it has another number of nodes.
     """
+    # A system fixes its number of nodes by declaring their roles, or their ports.
     total = sum(map(len, nodes_by_role(system).values())) or len(system.loopback_ports)
-    if total and requested not in (None, total):
+    if total == 0:
+        return system.defaults.nodes if requested is None else requested
+
+    if requested not in (None, total):
         attribute = "roles" if system.roles else "loopback_ports"
         raise BadOption(
             "--nodes",
             f"{type(system).__name__}.{attribute} is {dict(getattr(system, attribute))!r}, which"
             f" makes {total} nodes and not {requested}; leave --nodes out",
         )
-    return total or (system.defaults.nodes if requested is None else requested)
+    return total
 
 
 def _refuse_other_files(import_path: str) -> None:

@@ -74,16 +74,17 @@ def build_timeline(
     roles, terms, commits = dict(traced.roles), dict(traced.terms), dict(traced.commit_points)
     for node in dict.fromkeys([*nodes, *traced.terms]):
         incarnations = _incarnations(node, traced, observations, faults, deaths)
-        starts = [incarnation.start_ns for incarnation in incarnations]
-        if incarnations:
+        starts = []
+        if incarnations is None:  # The trace is the best record of this node's starts and ends.
+            boots += (boot for boot in traced.boots if boot.node == node)
+            ends += (end for end in traced.ends if end.node == node)
+        else:
+            starts = [incarnation.start_ns for incarnation in incarnations]
             boots += (
                 Boot(node=node, at=at, incarnation=number, term=NO_TERM)
                 for number, at in enumerate(starts, start=1)
             )
             ends += (end for _, end in incarnations if end)
-        else:  # The trace is the best record of this node's starts and ends.
-            boots += (boot for boot in traced.boots if boot.node == node)
-            ends += (end for end in traced.ends if end.node == node)
 
         own_polls = [poll for poll in statuses if poll.node == node]
         polled_terms = ((poll.answered, poll.status.term) for poll in own_polls)
@@ -93,7 +94,7 @@ def build_timeline(
 
         role_changes = _role_changes(node, traced, starts, own_polls, leader_changes)
         roles[node] = _change_points(sorted(role_changes, key=itemgetter(0)))
-        if not traced.leaderships:
+        if not _shows_roles(traced):
             leaderships += _leaderships(node, roles[node])
 
     return replace(
@@ -107,27 +108,32 @@ def build_timeline(
     )
 
 
+def _shows_roles(traced: ClusterTimeline) -> bool:
+    return bool(traced.leaderships)
+
+
 def _incarnations(
     node: str,
     traced: ClusterTimeline,
     observations: Sequence[Observation],
     faults: Sequence[FaultWindow],
     deaths: Sequence[NodeDied],
-) -> list[_Incarnation]:
-    """Return the processes of ``node``; none if its trace is the best record of them."""
+) -> list[_Incarnation] | None:
+    """Return the processes of ``node``; ``None`` if its trace is the best record of them."""
     kills = [fault for fault in faults if _kills(fault, node)]
-    ended = [end for end in traced.ends if end.node == node]
-    died = [
+    traced_exits = [end for end in traced.ends if end.node == node]
+    journaled_exits = [
         ProcessExit(node=node, at=death.time, reason=death.status)
         for death in deaths
         if death.node == node
     ]
 
-    if observed := list(_observed_incarnations(node, observations, kills, [*ended, *died])):
+    known_exits = [*traced_exits, *journaled_exits]
+    if observed := list(_observed_incarnations(node, observations, kills, known_exits)):
         return observed
     if any(boot.node == node for boot in traced.boots):
-        return []
-    return list(_journaled_incarnations(node, kills, died))
+        return None
+    return list(_journaled_incarnations(node, kills, journaled_exits))
 
 
 def _kills(fault: FaultWindow, node: str) -> bool:
@@ -142,9 +148,9 @@ def _observed_incarnations(
     node: str,
     observations: Iterable[Observation],
     kills: Sequence[FaultWindow],
-    died: list[ProcessExit],
+    exits: list[ProcessExit],
 ) -> Iterator[_Incarnation]:
-    """Yield the start and the end of each process; ``died`` and ``kills`` say why it ended."""
+    """Yield the start and the end of each process; ``exits`` and ``kills`` say why it ended."""
     times = [
         change.time
         for change in observations
@@ -156,7 +162,7 @@ def _observed_incarnations(
             yield _Incarnation(start, None)
             continue
 
-        reasons = [death.reason for death in died if death.reason and start <= death.at < restart]
+        reasons = [known.reason for known in exits if known.reason and start <= known.at < restart]
         # A kill that was in force at some moment between this end and the restart explains it too.
         reasons += [fault.kind for fault in kills if end <= fault.ended and fault.began < restart]
         reason = reasons[0] if reasons else "its process ended"
@@ -164,16 +170,17 @@ def _observed_incarnations(
 
 
 def _journaled_incarnations(
-    node: str, kills: Sequence[FaultWindow], died: list[ProcessExit]
+    node: str, kills: Sequence[FaultWindow], exits: list[ProcessExit]
 ) -> Iterator[_Incarnation]:
     """Yield the start and the end of each process, roughly: a fault lasts until its node is up."""
     start = 0
     killed = [ProcessExit(node=node, at=fault.confirmed, reason=fault.kind) for fault in kills]
-    for end in sorted([*killed, *died], key=_AT):
-        # An end before ``start`` finds the node down already. It is back when the next kill ends.
-        if end.at >= start:
-            yield _Incarnation(start, end)
-            start = min((fault.ended for fault in kills if fault.ended > end.at), default=FOREVER)
+    for end in sorted([*killed, *exits], key=_AT):
+        if end.at < start:
+            continue  # The node was down already.
+        yield _Incarnation(start, end)
+        # Even a node that died by itself is started again when the next kill is undone.
+        start = min((fault.ended for fault in kills if fault.ended > end.at), default=FOREVER)
     if start != FOREVER:
         yield _Incarnation(start, None)
 
@@ -195,12 +202,12 @@ def _role_changes(
 ) -> list[tuple[int, str]]:
     """Return pairs of a time and a role of ``node``, from the best record that has them."""
     restarts = [(at, NO_ROLE) for at in starts]
-    if not traced.leaderships:
+    if not _shows_roles(traced):
         if polled := [(poll.answered, poll.status.role) for poll in polls if poll.status.role]:
             return [*restarts, *polled]
         if leader_changes:
-            # ``Replicated.leader`` is recorded only when its answer changes, so a role that a
-            # restart had reset would never be set again.
+            # The restarts are left out here.  ``leader()`` is recorded only when its answer
+            # changes, so a leader that restarts and leads again would stay without a role.
             return [
                 (change.time, LEADER if change.node == node else NO_ROLE)
                 for change in leader_changes

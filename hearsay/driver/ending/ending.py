@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable
+from enum import Enum, auto
 from typing import Final
 
 from hearsay.base.units import SECOND, Nanos
@@ -24,16 +25,31 @@ from hearsay.histories.cluster.event import LagChecked, Wait
 from hearsay.histories.op import FOREVER, ProcessId
 from hearsay.workloads.generators.base import Calls, Invoke, Repeat, Stagger
 
-GRACE_NS: Final = 2 * SECOND
-"""What has not failed is tried for no longer than this, so that healthy runs stay short.  Nodes
-that have lagged until the deadline also get this long to catch up after a few writes."""
+# These three times are guesses.
+UNFAILED_NEEDS_WAIT_NS: Final = 2 * SECOND
+"""A kind of call or a key that has not failed since healing is waited for only this long.
+
+So healthy runs stay short.
+"""
+
+CATCH_UP_AFTER_WRITES_NS: Final = 2 * SECOND
+"""Nodes that have lagged until the deadline get this much more time, after a few writes."""
 
 CATCH_UP_MARGIN: Final = Nanos(12 * SECOND)
 """The driver waits this much longer than ``AwaitCatchUp.until`` for the result.
 
-A cluster that does not answer lets two queries run into their time limits: is it ready, and who
-waits?
+The run asks the cluster whether it has caught up, and then which nodes it is waiting for.  If the
+cluster does not answer, both questions time out.
 """
+
+
+class _ReadWait(Enum):
+    """How the wait for the first read after healing has ended."""
+
+    UNDECIDED = auto()
+    """There was no such wait, or no node had to serve the read."""
+    SERVED = auto()
+    IN_VAIN = auto()
 
 
 class Ending:
@@ -74,23 +90,25 @@ class Ending:
         self._final_reads: FinalReads | None = None
         self._is_connected = False
         self._connectivity_error: str | None = None
-        self._has_served_read = False
-        """Whether ``_await_reads`` got an answer; the final reads then get their full time."""
-        self._awaited_read_in_vain = False
+        self._read_wait = _ReadWait.UNDECIDED
         self._awaits_lag_result = False
-        self._has_caught_up = True
-        """False if the latest wait for the nodes to catch up was in vain."""
-
-        state.enter(Phase.PROBING, self.limit.deadline)
+        self._is_lagging = False
+        """Whether the latest wait for the nodes to catch up was in vain."""
         self._steps = self._run()
 
     def advance(self) -> None:
-        """Do what is due.  After the last step, the run is in the phase ``ENDING``."""
+        """Do what is due.  After the last step, the run is in the phase ``CLOSING``."""
         state = self._state
         if not state.is_aborted:
             next(self._steps, None)
         if state.is_aborted:  # That step, too, may have aborted the run.
-            state.enter(Phase.ENDING)
+            state.enter(Phase.CLOSING)
+
+    def postpone(self, postponed: Callable[[Nanos], Nanos]) -> None:
+        """Move each deadline to ``postponed(time)``."""
+        self.limit.postpone(postponed)
+        if self._final_reads is not None:
+            self._final_reads.postpone(postponed)
 
     def record_call(
         self, process: ProcessId, call: CallInFlight, outcome: Outcome, node: str
@@ -117,7 +135,7 @@ class Ending:
         state = self._state
         if state.phase is Phase.CATCHING_UP:
             self._awaits_lag_result = False
-            self._has_caught_up = caught_up
+            self._is_lagging = not caught_up
         # After an interrupt, the nodes have had too little time to catch up.
         elif state.phase is Phase.CHECKING_LAG and not state.is_aborted:
             self._awaits_lag_result = False
@@ -142,16 +160,17 @@ class Ending:
 
         # The final reads come first, because a write could overwrite the evidence of a loss.  But
         # some systems serve reads only after a write, and a user's checker may need them last.
-        if not self._awaited_read_in_vain and not self._options.must_end_with_reads:
+        if self._read_wait is not _ReadWait.IN_VAIN and not self._options.must_end_with_reads:
             yield from self._read_finally(is_last=False)
 
-        # A node may need a write to notice that it lags.  Many writes could also free a node that
-        # would never have caught up, and so hide that bug.  So it gets only a few.
-        if not self._has_caught_up:
+        # Those reads have first waited for the nodes to catch up.  A node may need a write to
+        # notice that it lags.  But many writes could also free a node that would never have caught
+        # up, and so hide that bug.  So it gets only a few: one success for each kind of call.
+        if self._is_lagging:
             yield from self._test_recovery(only_kinds=True)
-            yield from self._await_catch_up(Phase.CATCHING_UP, GRACE_NS)
+            yield from self._await_catch_up(Phase.CATCHING_UP, CATCH_UP_AFTER_WRITES_NS)
         # This is no ``else``: the wait just above may have seen the nodes catch up.
-        if self._has_caught_up:
+        if not self._is_lagging:
             yield from self._test_recovery(only_kinds=False)
 
         if self._needs_final_reads():
@@ -162,7 +181,7 @@ class Ending:
         self.limit.report_unproven_failure()
 
         yield from self._check_lag()
-        self._state.enter(Phase.ENDING)
+        self._state.enter(Phase.CLOSING)
 
     def _await_connectivity(self) -> Waiting:
         state = self._state
@@ -180,9 +199,10 @@ class Ending:
         if not isinstance(first, Invoke):
             return
         if self._options.has_final_check:
-            return  # The check is to be made once, and fails if it comes too early.
+            return  # The final calls are a user's check, which fails if it is made too early.
         # Some workloads give the nodes a *quiet period* without calls, in which they must converge.
-        if self._options.final_pause and not recovery.lacks_service.get("reads"):
+        has_latest_read_failed = recovery.lacks_service.get("reads", False)
+        if self._options.final_pause and not has_latest_read_failed:
             return  # A read could repair what the quiet period is to bring out.
 
         # Other keys take turns with it, since that one key may be all that is broken.
@@ -190,18 +210,22 @@ class Ending:
         others = [read for read in self._read_back.latest_reads() if kind_of(read) == kind]
         calls = self._begin_recovery_calls(Phase.READING, self.limit.reads_deadline)
 
-        def is_awaited() -> bool:
+        def goes_on() -> bool:
             if state.has_expired:
                 return False
             if calls.has_succeeded:
-                return recovery.lacks_reads(calls.began, kind)  # Another node may still start.
+                return recovery.have_reads_failed(
+                    calls.began, kind
+                )  # Another node may still start.
             # One try is enough if no node has to serve such reads, as when a majority is dead.
             return not calls.has_failed or recovery.expects(kind)
 
-        yield from calls.make(Repeat(Calls([first.call, *others])), is_awaited)
+        yield from calls.make(Repeat(Calls([first.call, *others])), goes_on)
         self._recovery_calls = None
-        self._has_served_read = calls.has_succeeded
-        self._awaited_read_in_vain = state.has_expired and not calls.has_succeeded
+        if calls.has_succeeded:
+            self._read_wait = _ReadWait.SERVED
+        elif state.has_expired:
+            self._read_wait = _ReadWait.IN_VAIN
 
     def _read_finally(self, *, is_last: bool) -> Waiting:
         state, pause_ns = self._state, self._options.final_pause
@@ -220,7 +244,7 @@ class Ending:
             recovery=self._recovery,
             limit=self.limit,
             is_last=is_last,
-            has_served_read=self._has_served_read,
+            has_served_read=self._read_wait is _ReadWait.SERVED,
         )
         yield from self._final_reads.read()
 
@@ -234,7 +258,8 @@ class Ending:
         limit.begin_writes()
         calls = self._begin_recovery_calls(Phase.RECOVERING, limit.deadline)
 
-        def is_awaited() -> bool:
+        def check_and_go_on() -> bool:
+            """Journal a violation if one is proven by now; return whether to make more calls."""
             limit.report_violation()
             if limit.is_missed or state.now >= limit.last_chance:
                 return False
@@ -245,23 +270,24 @@ class Ending:
             return recovery.awaits_calls(
                 first_op=calls.first_op,
                 next_op=self._processes.next_op,
-                only_failing=state.now >= calls.began + GRACE_NS,
+                only_failing=state.now >= calls.began + UNFAILED_NEEDS_WAIT_NS,
                 only_kinds=only_kinds,
             )
 
-        yield from calls.make(self._workload, is_awaited)
+        yield from calls.make(self._workload, check_and_go_on)
         self._recovery_calls = None
-        self._workload = self._caller.generator  # It must not write the same values again.
+        # The caller holds the rest of the workload now.  No value may be written a second time.
+        self._workload = self._caller.generator
 
     def _needs_final_reads(self) -> bool:
         if self._final_reads is None:
             return True
         # The reads that failed may be served by now.  If not, they have yet to prove a violation.
-        return self._final_reads.lacks_reads and not self.limit.is_missed
+        return self._final_reads.has_failed_reads and not self.limit.is_missed
 
     def _check_lag(self) -> Waiting:
         # Nodes that have lagged for the whole time of the recovery do not get that time again.
-        duration_ns = self._options.recovery_max if self._has_caught_up else 0
+        duration_ns = 0 if self._is_lagging else self._options.recovery_max
         yield from self._await_catch_up(Phase.CHECKING_LAG, duration_ns)
         if self._awaits_lag_result:
             self._state.note("the check whether the nodes agree did not finish in time")
@@ -270,7 +296,7 @@ class Ending:
         state = self._state
         until = Nanos(state.now + max(0, duration_ns))
         state.enter(phase, Nanos(until + CATCH_UP_MARGIN))
-        self._has_caught_up = False
+        self._is_lagging = True  # It stays so unless the result comes in time.
         self._awaits_lag_result = True
         self._outbox.add(AwaitCatchUp(until))
         while self._awaits_lag_result and not state.has_expired:
@@ -293,4 +319,4 @@ class Ending:
         assert reads is not None, "the final reads come before the check for replication lag"
         if reads.uncertainty is not None:
             return None, None  # Without final reads, no checker declares a loss.
-        return reads.began, reads.ended
+        return reads.evidence_from, reads.evidence_until

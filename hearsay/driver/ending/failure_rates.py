@@ -15,10 +15,14 @@ from typing import Final, NamedTuple
 from hearsay.base.units import Nanos
 from hearsay.histories.cluster.event import NotRecovered
 
+# The two p-values are guesses.
 P_RISE: Final = 1e-3
 """A rise with a lower p-value makes a run inconclusive."""
 P_VIOLATION: Final = 1e-6
-"""If a system fails calls now and then, a series of failures needs a lower p-value to count."""
+"""A series of failures is a violation only if chance explains it with a lower p-value.
+
+That matters for a healed system that fails some calls anyway.
+"""
 SAMPLE_MAX: Final = 60
 """This many of the latest calls are compared.  They can show that a fifth of all calls now fail."""
 
@@ -29,12 +33,17 @@ class Attempt(NamedTuple):
     has_failed: bool
 
 
+@dataclass(slots=True, kw_only=True)
+class _Counts:
+    calls: int = 0
+    failures: int = 0
+
+
 @dataclass(slots=True)
 class _Rate:
-    """The calls of one kind or node: counts before the first fault, and the ``latest`` since."""
+    """The calls of one kind or node: those ``before`` the first fault, and the ``latest``."""
 
-    calls_before: int = 0
-    failures_before: int = 0
+    before: _Counts = field(default_factory=_Counts)
     latest: deque[Attempt] = field(default_factory=lambda: deque(maxlen=SAMPLE_MAX))
 
     def may_have_risen(self) -> bool:
@@ -44,16 +53,23 @@ class _Rate:
             return False
         # One more failure is assumed, so that a lucky start does not end the test.
         share = (failures + 1) / (len(self.latest) + 1)
-        return self.p_value(failures=ceil(share * SAMPLE_MAX), calls=SAMPLE_MAX) < P_RISE
+        sample = _Counts(calls=SAMPLE_MAX, failures=ceil(share * SAMPLE_MAX))
+        return _p_value(self.before, sample) < P_RISE
 
-    def p_value(self, *, failures: int, calls: int) -> float:
-        """Return how likely chance puts that many failures, or more, among the later ``calls``."""
-        all_calls, all_failures = self.calls_before + calls, self.failures_before + failures
-        ways = sum(
-            comb(all_failures, later) * comb(all_calls - all_failures, calls - later)
-            for later in range(failures, calls + 1)
-        )
-        return ways / comb(all_calls, calls)
+
+class _Subject(NamedTuple):
+    """What a rate is about: either a kind of call, or a node."""
+
+    kind: str = ""
+    node: int | None = None
+
+
+class _Series(NamedTuple):
+    """The calls of one kind at one node, either before the first fault or after healing."""
+
+    kind: str
+    node: int
+    is_before: bool
 
 
 class FailureRates:
@@ -64,56 +80,71 @@ class FailureRates:
     """
 
     def __init__(self) -> None:
-        self._rates = defaultdict[str | int, _Rate](_Rate)
-        """The rate of each kind of call under its name, and that of each node under its number."""
-        self._since_success: dict[tuple[str, int, bool], list[Attempt]] = {}
-        """The failures since the latest success, by kind, node and ``is_before``."""
+        self._rates = defaultdict[_Subject, _Rate](_Rate)
+        self._failures_since_success: dict[_Series, list[Attempt]] = {}
+        """A series is here from its first success on."""
 
     def record(self, kind: str, node: int, attempt: Attempt, *, is_before: bool) -> None:
         """Record a call that was made before the first fault, or else after healing."""
-        # Before the first success there is no list, so the failures of a starting node are dropped.
-        attempts = self._since_success.get((kind, node, is_before), [])
-        attempts.append(attempt)
+        series = _Series(kind, node, is_before)
         if attempt.has_failed:
+            if series in self._failures_since_success:
+                self._failures_since_success[series].append(attempt)
             return
 
-        self._since_success[kind, node, is_before] = []
-        for rate in (self._rates[kind], self._rates[node]):
+        failures = self._failures_since_success.get(series, [])
+        self._failures_since_success[series] = []
+        for rate in (self._rates[_Subject(kind=kind)], self._rates[_Subject(node=node)]):
             if is_before:
-                rate.calls_before += len(attempts)
-                rate.failures_before += len(attempts) - 1  # Only the last one has succeeded.
+                rate.before.calls += len(failures) + 1
+                rate.before.failures += len(failures)
             else:
-                rate.latest += attempts
+                rate.latest += (*failures, attempt)
 
     def is_chance(self, *, failures: int) -> bool:
         """Return whether so many failures in a row fit those that the healed nodes usually have."""
-        by_node = (rate for name, rate in self._rates.items() if type(name) is int)
-        calls = [attempt for rate in by_node for attempt in rate.latest]
-        usual = _Rate(calls_before=len(calls), failures_before=len(_failed_ops(calls)))
-        if not usual.failures_before:
+        by_node = (rate for subject, rate in self._rates.items() if subject.node is not None)
+        usual = _counts_of([attempt for rate in by_node for attempt in rate.latest])
+        if not usual.failures:
             return False
-        return usual.p_value(failures=failures, calls=failures) >= P_VIOLATION
+        return _p_value(usual, _Counts(calls=failures, failures=failures)) >= P_VIOLATION
 
     def may_have_risen(self, ceased: Collection[str]) -> bool:
-        """Return whether more calls may show a rise; those of the ``ceased`` kinds do not come."""
-        rates = (rate for name, rate in self._rates.items() if name not in ceased)
+        """Return whether more calls may show a rise.
+
+        The ``ceased`` kinds are ignored, because the workload no longer makes such calls.
+        """
+        rates = (rate for subject, rate in self._rates.items() if subject.kind not in ceased)
         return any(rate.may_have_risen() for rate in rates)
 
     def rise(self, since: Nanos, now: Nanos) -> NotRecovered | None:
         """Return a rate that the calls ``since`` that time show to have risen, if there is one."""
-        for name, rate in self._rates.items():
+        for subject, rate in self._rates.items():
             sample = [attempt for attempt in rate.latest if attempt.began >= since]
-            failed_ops = _failed_ops(sample)
-            if rate.p_value(failures=len(failed_ops), calls=len(sample)) < P_RISE:
+            if _p_value(rate.before, _counts_of(sample)) < P_RISE:
                 return NotRecovered(
                     time=now,
-                    kind=name if isinstance(name, str) else "",
+                    kind=subject.kind,
                     since=since,
-                    ops=failed_ops,
+                    ops=_failed_ops(sample),
                     out_of=len(sample),
-                    share_before=rate.failures_before / rate.calls_before,
+                    share_before=rate.before.failures / rate.before.calls,
                 )
         return None
+
+
+def _p_value(earlier: _Counts, later: _Counts) -> float:
+    """Return how likely chance puts that many failures, or more, among the ``later`` calls."""
+    all_calls, all_failures = earlier.calls + later.calls, earlier.failures + later.failures
+    ways = sum(
+        comb(all_failures, failures) * comb(all_calls - all_failures, later.calls - failures)
+        for failures in range(later.failures, later.calls + 1)
+    )
+    return ways / comb(all_calls, later.calls)
+
+
+def _counts_of(attempts: Collection[Attempt]) -> _Counts:
+    return _Counts(calls=len(attempts), failures=len(_failed_ops(attempts)))
 
 
 def _failed_ops(attempts: Iterable[Attempt]) -> tuple[int, ...]:

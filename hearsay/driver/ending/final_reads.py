@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Callable
 from dataclasses import replace
 from typing import Final
 
@@ -20,6 +21,7 @@ from hearsay.histories.journal.pairing import pair_events
 from hearsay.workloads.generators.base import Phases
 from hearsay.workloads.generators.final_reads import read_all
 
+# All times here are guesses.
 FUTILE_ROUND_NS: Final = SECOND
 """A round gets only this long if no answer is to be expected, so that a failed run ends soon."""
 
@@ -35,9 +37,9 @@ class FinalReads:
         has_served_read: Whether the system has served a read while the driver waited for one.
 
     Attributes:
-        began: When the reads began that the checkers are to take for the final ones.
-        ended: When they were over, if the workload went on after them.
-        lacks_reads: Whether some reads that must be served have failed in the latest round.
+        evidence_from: When the reads began that the checkers are to take for the final ones.
+        evidence_until: When they were over, if the workload went on after them.
+        has_failed_reads: Whether some reads that must be served have failed in the latest round.
         uncertainty: Why the writes that they lack may not be lost, if there is such a reason.
     """
 
@@ -54,9 +56,9 @@ class FinalReads:
         is_last: bool,
         has_served_read: bool,
     ) -> None:
-        self.began = state.now
-        self.ended: Nanos | None = None
-        self.lacks_reads = False
+        self.evidence_from = state.now
+        self.evidence_until: Nanos | None = None
+        self.has_failed_reads = False
         self.uncertainty: Uncertainty | None = None
         self._options = options
         self._state = state
@@ -68,6 +70,7 @@ class FinalReads:
         self._is_last = is_last
         self._has_served_read = has_served_read
         self._first_round_began = self._round_began = state.now
+        # A system that keeps showing new writes gets twice its time for recovery, and no more.
         self._progress = ReadingProgress(
             advanced_at=state.now, deadline=Nanos(state.now + 2 * options.recovery_max)
         )
@@ -78,26 +81,28 @@ class FinalReads:
         # A *thorough* round gives each call more time, and needs more empty answers before it ends.
         # Repeated rounds always are, and the first only if the verdict may depend on it.
         is_thorough = self._is_last and not self._limit.is_missed
-        has_lagged = False
+        has_awaited_late_writes = False
         while True:
             yield from self._read_round(is_thorough=is_thorough)
             is_whole_round = not state.has_expired
-            if has_lagged and is_whole_round:
-                self.began = self._round_began  # What the earlier rounds lacked was only late.
-            self.lacks_reads = self._recovery.lacks_reads(self._round_began)
+            if has_awaited_late_writes and is_whole_round:
+                self.evidence_from = (
+                    self._round_began
+                )  # What the earlier rounds lacked was only late.
+            self.has_failed_reads = self._recovery.have_reads_failed(self._round_began)
             if self._is_last:
                 self._limit.report_violation()
 
-            if self._awaits_service():
+            if self._can_retry_failed_reads():
                 state.waits_until = self._service_deadline()
                 yield from state.sleep(RETRY_INTERVAL)
             elif not self._may_lack_writes(is_whole_round=is_whole_round):
-                break
-            elif self._awaits_writes():
-                has_lagged = True
+                break  # The reads have shown everything.
+            elif self._can_wait_for_late_writes():
+                has_awaited_late_writes = True
                 state.waits_until = self._writes_deadline()
                 yield from state.sleep(self._lag_pause_ns())
-            else:
+            else:  # Writes are missing, and the time for them is up.
                 self.uncertainty = self._progress.uncertainty()
                 break
 
@@ -105,16 +110,22 @@ class FinalReads:
             self._processes.reopen_all(first_node=0)
 
         if not self._is_last:
-            self.ended = state.now
+            self.evidence_until = state.now
 
     def record_answer(self, call: CallInFlight, outcome: Ok, node: str) -> None:
         now, progress = self._state.now, self._progress
-        meanwhile = range(call.op, self._processes.next_op)
-        progress.record(node, call.call, outcome, meanwhile, now)
+        ops_during_call = range(call.op, self._processes.next_op)
+        progress.record(node, call.call, outcome, ops_during_call, now)
+
         # A long queue may take minutes to drain, so a round goes on while it shows something new.
-        # ``record`` has set ``advanced_at`` to ``now`` if this answer did.
-        if progress.advanced_at == now and not progress.is_overdue:
+        has_just_advanced = progress.advanced_at == now
+        if has_just_advanced and not progress.advanced_after_deadline:
             self._state.deadline = Nanos(now + self._options.final_max)
+
+    def postpone(self, postponed: Callable[[Nanos], Nanos]) -> None:
+        """Give late writes back the time in which Hearsay did not run, and perhaps no node did."""
+        self._progress.advanced_at = postponed(self._progress.advanced_at)
+        self._progress.deadline = postponed(self._progress.deadline)
 
     def _read_round(self, *, is_thorough: bool) -> Waiting:
         options, state = self._options, self._state
@@ -122,12 +133,14 @@ class FinalReads:
         duration_ns = FUTILE_ROUND_NS if self._is_futile() else options.final_max
         state.deadline = Nanos(state.now + duration_ns)
 
-        # Two workers read at n0 and n1 first, and then move on to n2 and n3.
+        # Usually every node has a worker, and this loop runs once.  Two workers for four nodes read
+        # at n0 and n1 first, and then at n2 and n3.
         for first_node in range(0, options.node_count, options.concurrency):
             if options.concurrency < options.node_count:
                 self._processes.reopen_all(first_node=first_node)
             yield from self._read_at_current_nodes(is_thorough=is_thorough)
 
+        # The nodes may have refused reads only because of too many connections.
         if options.is_overload:
             self._processes.replace_clients(in_use_since=self._round_began, now=state.now)
 
@@ -138,10 +151,11 @@ class FinalReads:
 
     def _read_at_current_nodes(self, *, is_thorough: bool) -> Waiting:
         caller = self._caller
-        reads = Phases((read_all(self._read_back.joint_reads()), caller.new_final_generator()))
+        of_unknown_transactions = read_all(self._read_back.joint_reads())
+        reads = Phases((of_unknown_transactions, caller.new_final_generator()))
         caller.switch_to(reads, repeats_reads=is_thorough)
         while not self._state.has_expired:
-            caller.invoke_due(timeout_ns=self._thorough_timeout_ns() if is_thorough else 0)
+            caller.invoke_due(timeout_min_ns=self._thorough_timeout_ns() if is_thorough else 0)
             if caller.is_exhausted:
                 break
             yield
@@ -154,9 +168,9 @@ class FinalReads:
             return self._options.recovery_max  # The check may itself wait for the recovery.
         return self._limit.warm_up_timeout_ns()
 
-    def _awaits_service(self) -> bool:
+    def _can_retry_failed_reads(self) -> bool:
         """Return whether reads have failed that there is still time and reason to repeat."""
-        if not self.lacks_reads or self._limit.is_missed:
+        if not self.has_failed_reads or self._limit.is_missed:
             return False
         return self._state.now < self._service_deadline()
 
@@ -165,20 +179,20 @@ class FinalReads:
 
     def _may_lack_writes(self, *, is_whole_round: bool) -> bool:
         # A round that was cut short while it still delivered has not seen all that there is.
-        if not is_whole_round and self._progress.is_overdue:
+        if not is_whole_round and self._progress.advanced_after_deadline:
             return True
         lacks_writes = self._options.lacks_writes
         if lacks_writes is None:
             return False  # Reads must not be stale, so what they lack now is lost.
         history = pair_events(self._processes.events)
-        return lacks_writes(replace(history, last_reads_from=self.began))
+        return lacks_writes(replace(history, last_reads_from=self.evidence_from))
 
-    def _awaits_writes(self) -> bool:
+    def _can_wait_for_late_writes(self) -> bool:
         """Return whether a missing write may yet appear, as a job does that waits in a backlog.
 
         It is lost only if a round lacks it after nothing new has come for ``recovery_max``.
         """
-        if self._progress.is_overdue:
+        if self._progress.advanced_after_deadline:
             return False
         return self._round_began < self._writes_deadline()
 

@@ -9,8 +9,11 @@ from typing import Final, NamedTuple
 from hearsay.base.units import Nanos
 from hearsay.histories.calls.op_classes import OpClass
 
+NO_OP: Final = -1
+"""Stands for "never", and is earlier than every operation."""
+
 FAILURES_KEPT: Final = 10
-"""This many of the latest failures at each node are remembered."""
+"""This many of the latest failures at each node are remembered; a guess."""
 
 NEW_KEY_FAILURES_MIN: Final = 5
 """A key that was never written is failing after this many tries.  Some workloads try each key only
@@ -36,30 +39,35 @@ class Need:
 
     Attributes:
         is_new: True for the writes of a key that the workload began to use after the first fault.
-        nodes_before: How many nodes served this kind of call at once, before the first fault.
+        nodes_at_once: How many nodes have served this kind of call at once, mostly before the
+            first fault.
         tried_op: The operation that tried it last.
         served: The latest operation that each node has served.
         failures: The operations that have failed at each node since then.
-        attempts: For each node, when its own clients began the calls since healing that it has not
-            served.  These failed, or the clients took them to another node.
+        unserved_own_calls: For each node, the start times of those calls of its own clients since
+            healing that it has not served.  They failed, or the clients took them to another node.
     """
 
     service: OpClass
     kind: str = ""
     key: str = ""
     is_new: bool = False
-    nodes_before: int = 0
+    nodes_at_once: int = 0
     tried_op: int = 0
     served: dict[int, int] = field(default_factory=dict)
     failures: dict[int, deque[Failure]] = field(default_factory=dict)
-    attempts: dict[int, list[Nanos]] = field(default_factory=dict)
+    unserved_own_calls: dict[int, list[Nanos]] = field(default_factory=dict)
     _unchanged: Counter[int] = field(default_factory=Counter)
     """The number of answers in a row at each node that have changed nothing."""
 
     @property
+    def is_for_key(self) -> bool:
+        return not self.kind
+
+    @property
     def served_op(self) -> int:
-        """Return the latest operation that any node has served; -1 if there is none."""
-        return max(self.served.values(), default=-1)
+        """Return the latest operation that any node has served, or ``NO_OP``."""
+        return max(self.served.values(), default=NO_OP)
 
     def record(
         self, op: int, node: int, began: Nanos, *, is_served: bool, has_effect: bool
@@ -73,7 +81,7 @@ class Need:
         self._unchanged.pop(node, None)
 
         # A call from the time of a fault may time out after a later one has been served.
-        if op < self.served.get(node, -1):
+        if op < self.served.get(node, NO_OP):
             return
         if is_served:
             self.failures.pop(node, None)
@@ -91,7 +99,7 @@ class Need:
         """Return the nodes whose latest call has failed, and began at ``since`` or later."""
         return {node for node, series in self.failures.items() if series[-1].began >= since}
 
-    def open_failures(self, first_op: int) -> list[Failure]:
+    def failures_that_count(self, first_op: int) -> list[Failure]:
         """Return the latest failures at the nodes that have served nothing from ``first_op`` on."""
         serving = self.serving_nodes(first_op)
         failures = [
@@ -100,11 +108,13 @@ class Need:
             if node not in serving
             for failure in series
         ]
-        # A kind of call is needed at several nodes, so each of these failures counts.
-        if self.kind:
-            return failures
+        # A kind of call is needed at several nodes, so each of its failures counts.
+        return self._failures_of_key(failures) if self.is_for_key else failures
+
+    def _failures_of_key(self, failures: list[Failure]) -> list[Failure]:
         if self.served:
             # Any node will do for a key, so what failed before its last success says nothing.
             served_op = self.served_op
             return [failure for failure in failures if failure.op >= served_op]
+        # The key has never been served.  A few failures may be all the tries that it gets.
         return failures if len(failures) >= NEW_KEY_FAILURES_MIN else []

@@ -48,32 +48,39 @@ class ReadingProgress:
     advanced_at: Nanos
     deadline: Nanos
     _seen: dict[_Source, set[Hashable]] = field(default_factory=dict)
-    _ends: dict[_Source, int] = field(default_factory=dict)
+    _first_empty_at: dict[_Source, int] = field(default_factory=dict)
     """The earliest position at which a dequeue or a poll has found nothing.
 
-    In a log, a position is an offset.  In a queue, it is the number of an operation.
+    In a log, a position is an offset.  A queue has none, so the order of operations stands in: a
+    dequeue that began after an empty one had ended counts as lying beyond it.
     """
-    _delivered: dict[_Source, int] = field(default_factory=dict)
-    """The latest position from which one has delivered something."""
+    _last_delivery_at: dict[_Source, int] = field(default_factory=dict)
+    """The latest position at which a dequeue or a poll has delivered something."""
 
     @property
-    def is_overdue(self) -> bool:
+    def advanced_after_deadline(self) -> bool:
         return self.advanced_at >= self.deadline
 
     def uncertainty(self) -> Uncertainty | None:
         """Return why what the reads lack may not be lost; ``None`` if it is lost."""
         # This comes first, because a queue with a backlog is often empty until its next job.
-        if self.is_overdue:
+        if self.advanced_after_deadline:
             return BACKLOG
 
         # Suppose that a poll at n1 finds nothing from offset 5 on, and that a later one there
         # delivers offset 7.  Then an empty answer of n1 does not mark the end of its log.
-        if any(end <= self._delivered.get(source, -1) for source, end in self._ends.items()):
+        if any(
+            end <= self._last_delivery_at.get(source, -1)
+            for source, end in self._first_empty_at.items()
+        ):
             return INCOMPLETE_READS
         return None
 
     def record(self, node: str, call: Call, outcome: Ok, ops: range, now: Nanos) -> None:
-        """Record an answer; ``ops`` are the operations that began meanwhile, its own the first."""
+        """Record an answer.
+
+        ``ops`` is ``range(7, 10)`` if the call is op 7, and ops 8 and 9 began before it ended.
+        """
         for step, answer in item_steps(call, outcome):
             source = node, step.key
             elements = elements_of(answer)
@@ -86,6 +93,8 @@ class ReadingProgress:
 
             end, delivered = reading_positions(step, answer, ops)
             if end is not None:
-                self._ends[source] = min(end, self._ends.get(source, end))
+                self._first_empty_at[source] = min(end, self._first_empty_at.get(source, end))
             if delivered is not None:
-                self._delivered[source] = max(delivered, self._delivered.get(source, delivered))
+                self._last_delivery_at[source] = max(
+                    delivered, self._last_delivery_at.get(source, delivered)
+                )

@@ -16,16 +16,24 @@ from hearsay.histories.calls.call import Code, Ok, Outcome
 from hearsay.histories.op import FOREVER, ProcessId
 from hearsay.workloads.generators.base import Decision, Exhausted, Generator, Invoke
 
+# These three numbers are guesses.
 QUICK_CALLS_MAX: Final = 200
-"""This many calls follow a success at once, and later ones after ``RETRY_INTERVAL``.  Healthy runs
-need no more."""
+"""During the first this many calls of a phase, a node gets its next call right after a success.
+
+Later it waits for ``RETRY_INTERVAL``.  Healthy runs need no more calls than this.
+"""
 
 OVERDUE_QUICK_CALLS_MAX: Final = 2000
-"""This many more follow a success at once after the deadline.  A key that still fails must then be
-tried at every node, and the workload may choose it for only one call in a hundred."""
+"""After the deadline, this many calls are quick once more.
+
+A key that still fails must then be tried at every node, and the workload may choose it for only one
+call in a hundred.
+"""
 
 RECONNECT_FAILURES: Final = 10
 """A client is replaced after this many failures, because it may have a dead socket."""
+
+_AT_ONCE_NS: Final = 1
 
 
 class RecoveryCalls:
@@ -62,20 +70,20 @@ class RecoveryCalls:
         """When each node that has had a call gets its next; ``FOREVER`` while it has one."""
         self._failures = Counter[ProcessId]()
         self._timed_out_nodes: set[int] = set()
-        self._overdue_calls = 0
+        self._calls_after_deadline = 0
 
     @property
     def has_failed(self) -> bool:
         """Return whether one of the calls has failed."""
         return bool(self._failures)
 
-    def make(self, generator: Generator, is_awaited: Callable[[], bool]) -> Waiting:
-        """Make calls of ``generator`` while ``is_awaited()``, and wait for the last of them."""
+    def make(self, generator: Generator, goes_on: Callable[[], bool]) -> Waiting:
+        """Make calls of ``generator`` while ``goes_on()``, and wait for the last of them."""
         state, processes = self._state, self._processes
         self._caller.switch_to(generator)
         while True:
             state.retry_at = Nanos(state.now + RETRY_INTERVAL)
-            if is_awaited():
+            if goes_on():
                 self._invoke_due()
                 is_done = self._caller.is_exhausted
             else:
@@ -93,12 +101,12 @@ class RecoveryCalls:
         processes, now = self._processes, self._state.now
         node = processes.node_index(process)
         if now >= self._limit.deadline:
-            self._overdue_calls += 1
+            self._calls_after_deadline += 1
 
         if isinstance(outcome, Ok):
             self.has_succeeded = True
-            # A quick call follows at the next nanosecond, which is at once.
-            self._next_call_at[node] = Nanos(now + (1 if self._is_quick() else RETRY_INTERVAL))
+            pause_ns = _AT_ONCE_NS if self._is_quick() else RETRY_INTERVAL
+            self._next_call_at[node] = Nanos(now + pause_ns)
             return
 
         self._next_call_at[node] = Nanos(now + RETRY_INTERVAL)
@@ -112,21 +120,21 @@ class RecoveryCalls:
             processes.reopen(processes.free_process_of(process), node)
 
     def _is_quick(self) -> bool:
-        if 0 < self._overdue_calls < OVERDUE_QUICK_CALLS_MAX:
+        if 0 < self._calls_after_deadline < OVERDUE_QUICK_CALLS_MAX:
             return True
         return self._processes.next_op - self.first_op < QUICK_CALLS_MAX
 
     def _invoke_due(self) -> None:
         state, processes, caller = self._state, self._processes, self._caller
         while (ready := self._ready_processes()) and not self._waits_for_turn():
-            decision, successor = self._next_decision(ready)
+            decision, successor = self._steer_next_call(ready)
             caller.advance(decision, successor)
             if isinstance(decision, Exhausted):
                 return
             if not isinstance(decision, Invoke):
                 break
             self._next_call_at[processes.node_index(decision.process)] = FOREVER
-            processes.dispatch(decision, state.now, timeout_ns=self._limit.warm_up_timeout_ns())
+            processes.dispatch(decision, state.now, timeout_min_ns=self._limit.warm_up_timeout_ns())
 
         times = (state.retry_at, self._first_call_at, *self._next_call_at.values())
         state.retry_at = min(time for time in times if time > state.now)
@@ -135,17 +143,17 @@ class RecoveryCalls:
         """Return the free processes whose nodes are due for a call, the longest due first."""
         processes = self._processes
 
-        def due_at(process: ProcessId, default: int) -> int:
-            return self._next_call_at.get(processes.node_index(process), default)
+        def is_due(process: ProcessId) -> bool:
+            node = processes.node_index(process)
+            return self._next_call_at.get(node, self._first_call_at) <= self._state.now
 
-        now = self._state.now
-        ready = [
-            process for process in processes.free if due_at(process, self._first_call_at) <= now
-        ]
-        # The same workers come first each time, so that few connections are needed, and stay warm.
-        return sorted(
-            ready, key=lambda process: (due_at(process, default=0), processes.worker_of(process))
-        )
+        def order(process: ProcessId) -> tuple[int, int]:
+            # A node that has had no call goes first.  Within a node, the same workers come first
+            # each time, so that few connections are needed, and stay warm.
+            due_at = self._next_call_at.get(processes.node_index(process), 0)
+            return due_at, processes.worker_of(process)
+
+        return sorted(filter(is_due, processes.free), key=order)
 
     @property
     def _halfway(self) -> Nanos:
@@ -167,8 +175,8 @@ class RecoveryCalls:
             for call in self._processes.in_flight.values()
         )
 
-    def _next_decision(self, ready: list[ProcessId]) -> tuple[Decision, Generator]:
-        """Return the generator's next decision, and its successor."""
+    def _steer_next_call(self, ready: list[ProcessId]) -> tuple[Decision, Generator]:
+        """Return the generator's next decision and its successor, at the node that tells most."""
         caller, now = self._caller, self._state.now
         decision, successor = caller.peek(caller.generator, ready)
         if now <= self._halfway or not isinstance(decision, Invoke):
@@ -186,10 +194,12 @@ class RecoveryCalls:
                 unasked = [node for node in unasked if node != call.node]
         if not unasked:
             return decision, successor
-        return caller.peek(caller.generator, [self._process_at(unasked[0], decision, since)])
+        return caller.peek(
+            caller.generator, [self._prepare_process_at(unasked[0], decision, since)]
+        )
 
-    def _process_at(self, node: int, decision: Invoke, since: Nanos) -> ProcessId:
-        """Return a free process that takes the call of ``decision`` to ``node``."""
+    def _prepare_process_at(self, node: int, decision: Invoke, since: Nanos) -> ProcessId:
+        """Return a free process that takes the call to ``node``; this may replace a client."""
         processes, caller, recovery = self._processes, self._caller, self._recovery
         own = [process for process in processes.free if processes.node_index(process) == node]
         for process in sorted(own, key=processes.worker_of):

@@ -15,6 +15,8 @@ from hearsay.histories.op import FOREVER
 class RecoveryLimit:
     """The times of one recovery, which begins now.  They all follow from ``recovery_max``.
 
+    The shares of that time which the steps get are guesses.
+
     Attributes:
         deadline: A call that begins after this time, and fails, counts against the system.
         reads_deadline: Until then, writes wait for reads to be served, so that they hide no loss.

@@ -42,17 +42,19 @@ class FailoverTracker:
     @property
     def can_serve(self) -> bool:
         """Return whether the active faults leave enough nodes for the system to serve at all."""
-        if len(self.active) == 1 and self._deposes_leader(*self.active.values()):
-            return True  # In a pair, the standby takes over without a majority.
-        return self.has_majority
+        # If only the leader is lost, another node may take over even without a majority, as the
+        # standby of a pair does.
+        only_leader_is_lost = len(self.active) == 1 and self._deposes_leader(*self.active.values())
+        return only_leader_is_lost or self.has_majority
 
     def awaits_successor(self, fault_index: int) -> bool:
         """Return whether this active fault has deposed the leader, and no other has taken over."""
         began = self.active[fault_index]
-        # Another node has taken over, unless the old leader is still named, or none is.
-        if fault_index in self.successors or self.leader not in ("", began.leader):
+        if fault_index in self.successors or not self._deposes_leader(began):
             return False
-        return self._deposes_leader(began)
+        # If the system never names a leader, both of these are ``None``, and so equal.
+        is_old_leader_named = self.leader == began.leader
+        return is_old_leader_named or self.is_leaderless
 
     def record_fault(self, began: FaultBegan) -> None:
         self.active[began.fault] = began

@@ -5,6 +5,7 @@ from __future__ import annotations
 import heapq
 from collections.abc import Iterable, Iterator
 from dataclasses import dataclass
+from typing import NamedTuple
 
 from hearsay.base.units import Nanos
 from hearsay.histories.op import FOREVER
@@ -29,6 +30,20 @@ class FaultTime:
     is_required: bool = False
 
 
+class Due(NamedTuple):
+    """A time, and the number of the fault that it applies to."""
+
+    time: Nanos
+    fault: int
+
+
+class Firing(NamedTuple):
+    """The event that has fired the trigger of a fault, and its time."""
+
+    event: TriggerEvent
+    at_ns: int
+
+
 class FaultQueue:
     """The faults of one run that have not begun.  All times count from the start of the run.
 
@@ -37,16 +52,15 @@ class FaultQueue:
     """
 
     def __init__(self, faults: Iterable[FaultTime] = ()) -> None:
-        self.trigger_events: dict[int, tuple[TriggerEvent, int]] = {}
-        """The event that has fired each triggered fault, and its time."""
+        self.firings: dict[int, Firing] = {}
         self.faults: list[FaultTime] = []
         self._remaining: set[int] = set()
-        self._timed: list[tuple[Nanos, int]] = []
-        """A heap of the faults without a trigger, as (time when due, number)."""
-        self._fired: list[tuple[Nanos, int]] = []
+        self._timed: list[Due] = []
+        """A heap of the faults without a trigger."""
+        self._fired: list[Due] = []
         """The same for the faults whose events have happened."""
-        self._to_arm: list[tuple[Nanos, int]] = []
-        """A heap of the other faults with a trigger, as (time when it begins to wait, number)."""
+        self._to_arm: list[Due] = []
+        """A heap of the other faults with a trigger, by when they begin to wait."""
         self._armed: dict[int, int] = {}
         """The faults that wait for an event, and how many matching ones each has seen."""
         self._changed_at_ns: dict[TriggerEvent, int] = {}
@@ -64,7 +78,7 @@ class FaultQueue:
         if fault.repeats_previous:
             return  # It waits for ``arm_repetition``.
         heap = self._timed if fault.trigger is None else self._to_arm
-        heapq.heappush(heap, (fault.at, number))
+        heapq.heappush(heap, Due(fault.at, number))
 
     def fire_triggers(self, event: TriggerEvent, now_ns: int) -> bool:
         """Fire the triggers that wait for ``event``; return whether there was one."""
@@ -79,30 +93,30 @@ class FaultQueue:
             self._armed[number] += 1
             if self._armed[number] == trigger.count:
                 del self._armed[number]
-                self.trigger_events[number] = event, now_ns
-                heapq.heappush(self._fired, (Nanos(now_ns + trigger.after_ns), number))
+                self.firings[number] = Firing(event, now_ns)
+                heapq.heappush(self._fired, Due(Nanos(now_ns + trigger.after_ns), number))
                 has_fired = True
         return has_fired
 
     def has_triggered_due(self, now_ns: int) -> bool:
         """Return whether a fault is due that an event has fired."""
-        return bool(self._fired) and self._fired[0][0] <= now_ns
+        return bool(self._fired) and self._fired[0].time <= now_ns
 
-    def pop_due(self, now_ns: int) -> tuple[Nanos, int] | None:
-        """Hand out the first due fault of the schedule, as (time when it became due, number)."""
-        due = [heap for heap in (self._timed, self._fired) if heap and heap[0][0] <= now_ns]
-        if not due:
+    def pop_due(self, now_ns: int) -> Due | None:
+        """Hand out the first due fault of the schedule, with the time when it became due."""
+        heaps = [heap for heap in (self._timed, self._fired) if heap and heap[0].time <= now_ns]
+        if not heaps:
             return None
         # If both heaps have a due fault, the one with the lower number goes first.
-        time, number = heapq.heappop(min(due, key=lambda heap: heap[0][1]))
-        self._remaining.remove(number)
-        return time, number
+        due = heapq.heappop(min(heaps, key=lambda heap: heap[0].fault))
+        self._remaining.remove(due.fault)
+        return due
 
     def arm_repetition(self, number: int, now_ns: int) -> None:
         """Note that a fault is being undone or was left out, so that its repetition may wait."""
         following = number + 1
         if following < len(self.faults) and self.faults[following].repeats_previous:
-            heapq.heappush(self._to_arm, (Nanos(now_ns), following))
+            heapq.heappush(self._to_arm, Due(Nanos(now_ns), following))
 
     def pop_expired(self, now_ns: int) -> Iterator[tuple[int, str]]:
         """Hand out the faults whose triggers have reached their limits, each with the reason."""
@@ -122,7 +136,7 @@ class FaultQueue:
         for number in sorted(self._remaining):
             fault = self.faults[number]
             has_waited = fault.trigger is not None and now_ns >= fault.at
-            if has_waited and number not in self.trigger_events:
+            if has_waited and number not in self.firings:
                 yield number, self._never_fired(number, "before the workload ended")
             else:
                 yield number, "was skipped, because the workload ended before the fault was due"
@@ -130,18 +144,18 @@ class FaultQueue:
 
     def next_due_ns(self) -> int:
         """Return when the next fault is due, as far as that is known; else ``FOREVER``."""
-        return min((heap[0][0] for heap in (self._timed, self._fired) if heap), default=FOREVER)
+        return min((heap[0].time for heap in (self._timed, self._fired) if heap), default=FOREVER)
 
     def wakeups_ns(self) -> Iterator[int]:
         """Yield times among which is the next at which a fault is due or gives up."""
         for heap in (self._timed, self._fired, self._to_arm):
             if heap:
-                yield heap[0][0]
+                yield heap[0].time
         yield from map(self._deadline_ns, self._armed)
 
     def _arm(self, now_ns: int) -> None:
-        while self._to_arm and self._to_arm[0][0] <= now_ns:
-            _, number = heapq.heappop(self._to_arm)
+        while self._to_arm and self._to_arm[0].time <= now_ns:
+            number = heapq.heappop(self._to_arm).fault
             self._armed[number] = 0
 
     def _record_quiet_time(self, event: TriggerEvent, now_ns: int) -> int:

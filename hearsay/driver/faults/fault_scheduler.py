@@ -12,7 +12,7 @@ from msgspec import UNSET, structs
 from hearsay.base.units import MS, SECOND, Nanos
 from hearsay.driver.effects import ExpediteUndo, Inject, Undo
 from hearsay.driver.faults.failover import FailoverTracker
-from hearsay.driver.faults.fault_queue import FaultQueue, FaultTime
+from hearsay.driver.faults.fault_queue import Due, FaultQueue, FaultTime
 from hearsay.driver.faults.pacing import PacedStep, Pacer
 from hearsay.driver.faults.service import ProgressTracker, StallTracker
 from hearsay.driver.options import DriverOptions
@@ -22,10 +22,13 @@ from hearsay.histories.cluster.event import FaultBegan, FaultEnded, NodeDied, No
 from hearsay.histories.op import FOREVER
 
 LATENESS_MAX: Final = Nanos(2 * SECOND)
-"""An instantaneous fault is skipped if it is at least this far behind its schedule."""
+"""An instantaneous fault is skipped if it is at least this far behind its schedule; a guess."""
 
 SHIFT_MAX: Final = Nanos(1_500 * MS)
-"""The most that a triggered fault ends late: the pause that a random schedule leaves after it."""
+"""A triggered fault that had to wait ends later by that wait, but by no more than this.
+
+A random schedule leaves only this pause before the next fault.
+"""
 
 
 class FaultScheduler:
@@ -38,15 +41,13 @@ class FaultScheduler:
             those of the driver's clock.
         injection_steps: How often an ``Inject`` has been issued or confirmed.  By this, generators
             notice both the start and the end of an injection.
-        undo_count: How often an ``Undo`` has been issued.
     """
 
     def __init__(self, faults: Sequence[FaultTime], options: DriverOptions, outbox: Outbox) -> None:
         self.start = Nanos(0)
         self._begins_faults = True
         self.injection_steps = 0
-        self.undo_count = 0
-        self._faults = faults
+        self._planned = faults
         self._outbox = outbox
 
         guarantee = options.guarantee
@@ -61,13 +62,15 @@ class FaultScheduler:
             self._pacer = Pacer(
                 faults, options, failover=self.failover, stalls=self._stalls, progress=self.progress
             )
+        # In a paced run the queue starts empty.  The pacer releases each of the planned faults into
+        # it, with its actual time.
         self.queue = FaultQueue(() if self._pacer else faults)
 
         self._nemesis_step: Inject | Undo | ExpediteUndo | None = None
         """The step of the nemesis that is under way; ``ExpediteUndo`` is an expedited ``Undo``."""
         self._pending_undo_at = Nanos(0)
         """The time at which the fault of the latest ``Inject`` is to be undone."""
-        self._undo_due: list[tuple[Nanos, int]] = []
+        self._undo_heap: list[Due] = []
 
     @property
     def is_paced(self) -> bool:
@@ -104,36 +107,42 @@ class FaultScheduler:
         return Nanos(self.start + min(self.queue.next_due_ns(), paced_ns))
 
     def next_times(self) -> list[Nanos]:
-        """Return the times at which ``undo_and_inject`` may have something to do."""
+        """Return the times at which ``begin_due_step`` may have something to do."""
         times = [Nanos(self.start + time) for time in self.queue.wakeups_ns()]
-        if self._undo_due:
-            times.append(self._undo_due[0][0])
+        if self._undo_heap:
+            times.append(self._undo_heap[0].time)
         if self._pacer is not None:
             times.append(Nanos(self.start + self._pacer.next_due_ns()))
         return times
 
-    def undo_and_inject(self, now: Nanos) -> None:
-        """Add an ``Undo`` or else an ``Inject`` effect if one is due and none is in progress."""
+    def begin_due_step(self, now: Nanos) -> Inject | Undo | None:
+        """Add an ``Undo`` or else an ``Inject`` effect if one is due and none is in progress.
+
+        Return the step that has begun, if any.
+        """
         elapsed_ns = now - self.start
         for number, reason in self.queue.pop_expired(elapsed_ns):
             self._journal_miss(number, reason, now)
 
+        begun = None
         while self._nemesis_step is None:
-            if self._undo_due and self._undo_due[0][0] <= now:
-                _, number = heapq.heappop(self._undo_due)
+            if self._undo_heap and self._undo_heap[0].time <= now:
+                number = heapq.heappop(self._undo_heap).fault
                 self.queue.arm_repetition(number, elapsed_ns)
                 self._undo(number)
             elif (due := self.queue.pop_due(elapsed_ns)) is not None:
-                self._inject(*due, now)
+                self._inject(due, now)
             elif self._pacer is not None and (step := self._pacer.pop_due(elapsed_ns)) is not None:
                 self._take_paced_step(step, now)
             else:
-                return
+                return None
+            begun = self._nemesis_step
 
         # A fault that is to hit a node while it starts cannot wait until that start is over.
         if isinstance(self._nemesis_step, Undo) and self.queue.has_triggered_due(elapsed_ns):
             self._nemesis_step = ExpediteUndo()
             self._outbox.add(self._nemesis_step)
+        return begun
 
     def finish_step(self) -> None:
         """Record that the nemesis is free for its next step."""
@@ -149,13 +158,12 @@ class FaultScheduler:
         else:
             self.failover.record_fault(began)
             self._stalls.record_event(began)
-            if not self._faults[number].holds_until_reaction:
-                heapq.heappush(self._undo_due, (self._pending_undo_at, number))
+            if not self._planned[number].holds_until_reaction:
+                heapq.heappush(self._undo_heap, Due(self._pending_undo_at, number))
 
-        if (cause := self.queue.trigger_events.get(number)) is not None:
-            event, event_ns = cause
-            ago_ms = (elapsed_ns - event_ns) / MS
-            details = (f"{ago_ms:.0f} ms after {event.describe()}", began.detail)
+        if (firing := self.queue.firings.get(number)) is not None:
+            ago_ms = (elapsed_ns - firing.at_ns) / MS
+            details = (f"{ago_ms:.0f} ms after {firing.event.describe()}", began.detail)
             began = structs.replace(began, detail="; ".join(filter(None, details)))
         self._outbox.journal(began)
 
@@ -191,12 +199,13 @@ class FaultScheduler:
         self._stalls.record_event(event)
 
     def record_leader(self, leader: str, next_op: int, now: Nanos) -> None:
-        if self.failover.record_leader(leader, now):
+        is_failover = self.failover.record_leader(leader, now)
+        if is_failover:
             # What the old leader served shows nothing about the new one.
             self.progress.count_from(next_op, now - self.start)
 
     def record_invocation(self, op: int, call: Call, now: Nanos) -> None:
-        if self._pacer is not None:
+        if self._pacer is not None:  # Only a paced run follows stalls.
             self._stalls.record_invocation(op, call, now - self.start)
 
     def record_completion(
@@ -213,7 +222,7 @@ class FaultScheduler:
         """Move each time of the schedule to ``postponed(time)``."""
         self.start = postponed(self.start)
         self._pending_undo_at = postponed(self._pending_undo_at)
-        self._undo_due = [(postponed(time), fault) for time, fault in self._undo_due]
+        self._undo_heap = [Due(postponed(time), fault) for time, fault in self._undo_heap]
 
     def end_main_phase(self, now: Nanos) -> None:
         """Fix the durations of the active faults, and journal why the rest never began."""
@@ -227,12 +236,9 @@ class FaultScheduler:
             self._outbox.journal(Note(time=now, text=text, topic="untried-faults"))
 
     def _take_paced_step(self, step: PacedStep, now: Nanos) -> None:
-        """End a fault, or queue one that the pacer has released, so that it is injected next.
-
-        So ``queue.faults`` has the actual times, and ``_faults`` the planned ones.
-        """
+        """End a fault, or queue one that the pacer has released, so that it is injected next."""
         if step.is_injection:
-            self.queue.add(replace(self._faults[step.fault_index], at=Nanos(now - self.start)))
+            self.queue.add(replace(self._planned[step.fault_index], at=Nanos(now - self.start)))
         else:
             self._stop_holding(step.fault_index, now)
             self._undo(step.fault_index)
@@ -246,27 +252,31 @@ class FaultScheduler:
                 fault, duration=duration, holds_until_reaction=False
             )
 
-    def _inject(self, at: Nanos, number: int, now: Nanos) -> None:
+    def _inject(self, due: Due, now: Nanos) -> None:
+        number = due.fault
         if not self._begins_faults:
             self.record_miss(number, "was skipped, because no new fault begins in a bisection", now)
             return
 
-        fault = self._faults[number]
+        fault = self._planned[number]
         # An event such as a restart comes during the ``Undo`` that causes it, so its fault must
         # wait.  That wait should neither shorten the fault nor get it skipped.
+        begins_at = self.start + due.time
         if fault.trigger is not None:
-            at = Nanos(min(now - self.start, at + SHIFT_MAX))
-        if now >= self.start + at + (fault.duration or LATENESS_MAX):
+            begins_at = min(now, begins_at + SHIFT_MAX)
+
+        is_instantaneous = fault.duration == 0
+        lateness_max = LATENESS_MAX if is_instantaneous else fault.duration
+        if now >= begins_at + lateness_max:
             self.record_miss(number, "was skipped, because the previous fault took too long", now)
             return
 
-        self._pending_undo_at = Nanos(self.start + at + fault.duration)
+        self._pending_undo_at = Nanos(begins_at + fault.duration)
         self.injection_steps += 1
         self._nemesis_step = Inject(number)
         self._outbox.add(self._nemesis_step)
 
     def _undo(self, number: int) -> None:
-        self.undo_count += 1
         self._nemesis_step = Undo(number)
         self._outbox.add(self._nemesis_step)
 

@@ -72,8 +72,7 @@ class NemesisRunner:
         """The nodes that the latest ``Undo`` has set free."""
         self._spawn = spawn
         self._transfers: list[Awaitable[None]] = []
-        self._other_faults = 0
-        """The number of faults so far that were no transfers."""
+        self._non_transfer_count = 0
 
     async def execute(self, step: Inject | Undo | HealCluster) -> None:
         """Inject a fault, undo a fault or heal the cluster, and tell the driver the result.
@@ -95,7 +94,7 @@ class NemesisRunner:
     async def _inject(self, number: int) -> None:
         fault = self._schedule.steps[number].fault
         if not isinstance(fault, TransferLeadership):
-            self._other_faults += 1
+            self._non_transfer_count += 1
 
         starts: list[Nanos] = []  # ``inject`` reports here when it begins to act on the system.
         try:
@@ -127,7 +126,9 @@ class NemesisRunner:
         # A transfer that fails takes seconds to do so, and must not hold up the other faults.
         in_background = isinstance(step.fault, TransferLeadership) and injected.took_effect is None
         if in_background:
-            outcome = self._await_transfer(number, injected, others=self._other_faults)
+            outcome = self._await_transfer(
+                number, injected, count_at_start=self._non_transfer_count
+            )
             self._transfers.append(self._spawn(outcome))
         else:
             self._injected[number] = injected
@@ -150,19 +151,25 @@ class NemesisRunner:
             self._driver.record_injection(began, burst=step.burst, in_background=in_background)
         )
 
-    async def _await_transfer(self, number: int, injected: InjectedFault, *, others: int) -> None:
-        """Report the outcome of a transfer that began after this many ``others`` had."""
+    async def _await_transfer(
+        self, number: int, injected: InjectedFault, *, count_at_start: int
+    ) -> None:
+        """Report the outcome of a transfer; ``count_at_start`` is the ``_non_transfer_count``."""
         try:
+            # A transfer has nothing to undo, so this only waits until its outcome is known.
             outcome = await undo(injected, self._controls)
         except _NON_FATAL_ERRORS as error:
             outcome = Evidence(f"failed: {_format_error(error)}", effect=False)
 
         # Suppose that the leader n0 is to hand over to n1, and is paused meanwhile.  Then n1 may
         # lead because it has won an election.
-        if outcome.effect and self._other_faults > others:
+        has_later_fault = self._non_transfer_count > count_at_start
+        if outcome.effect and has_later_fault:
             outcome = Evidence(f"{outcome.description}, but a later fault may have caused that")
         self._apply_effects(
-            self._driver.record_outcome(number, outcome.description, self._now(), outcome.effect)
+            self._driver.record_background_end(
+                number, outcome.description, self._now(), outcome.effect
+            )
         )
 
     async def _undo(self, number: int) -> None:
@@ -176,7 +183,8 @@ class NemesisRunner:
         except ProcessControlError:
             raise
         except _NON_FATAL_ERRORS as error:
-            if isinstance(error, ProcessFailed):  # The fault had ended a node that does not return.
+            # If the node fails to start again, the fault must have ended it, and so had an effect.
+            if isinstance(error, ProcessFailed):
                 self._injected[number] = replace(self._injected[number], took_effect=True)
             self._apply_effects(
                 self._driver.record_failed_undo(
@@ -185,9 +193,10 @@ class NemesisRunner:
             )
         else:
             undone = self._injected.pop(number)
-            # The target ``Released()`` means these nodes.  An instantaneous fault that stops no
-            # node, such as a transfer, leaves them as they are.
-            if self._schedule.steps[number].duration_ns or isinstance(undone.fault, StopFault):
+            # A later fault with the target ``Released()`` hits the nodes that were set free last.
+            # An instantaneous fault sets none free, unless it has stopped them.
+            has_lasted = self._schedule.steps[number].duration_ns > 0
+            if has_lasted or isinstance(undone.fault, StopFault):
                 self._released = undone.nodes
             self._apply_effects(
                 self._driver.record_undo(number, result.description, self._now(), result.effect)

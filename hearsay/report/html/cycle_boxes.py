@@ -93,8 +93,6 @@ def _title(op: Op, name: str) -> str:
 
 def _step_lines(steps: Sequence[PrintedStep], incoming: _Ends, outgoing: _Ends) -> Iterator[_Line]:
     """Yield a line for each step; in a long transaction, only count those that no arrow touches."""
-    # Each pair has a step of this transaction, and the step at the other end of its arrow.
-    arrows = {(incoming.head, incoming.tail), (outgoing.tail, outgoing.head)}
     shown = set(steps) if len(steps) <= _STEPS_SHOWN_MAX else {incoming.head, outgoing.tail}
 
     for is_shown, group in groupby(steps, shown.__contains__):
@@ -104,7 +102,11 @@ def _step_lines(steps: Sequence[PrintedStep], incoming: _Ends, outgoing: _Ends) 
             continue
         for step in adjacent:
             # A read is labelled with the elements that it saw or missed, by its arrows.
-            peers = (peer for own, peer in arrows if own == step)
+            peers = set()
+            if step == incoming.head:
+                peers.add(incoming.tail)
+            if step == outgoing.tail:
+                peers.add(outgoing.head)
             written = sorted(peer.written for peer in peers if peer and peer.written)
             yield _Line(step, describe_step(step, written))
 
@@ -113,34 +115,44 @@ def _edge_endpoints(
     edge: Dependency, earlier: Sequence[PrintedStep], later: Sequence[PrintedStep]
 ) -> _Ends:
     """Return the step of ``earlier`` at which ``edge`` begins, and that of ``later`` at its end."""
-    writes, overwrites = _writes_of(earlier, edge.key), _writes_of(later, edge.key)
-    reads, later_reads = _reads_of(earlier, edge.key), _reads_of(later, edge.key)
-    # In a list, the first append follows the others' elements; a register shows its last write.
-    if overwrites and not overwrites[0].is_list:
-        overwrites.reverse()
+    earlier_writes = _writes_of(earlier, edge.key)
+    later_reads = _reads_of(later, edge.key)
+    # If the later one appends 5 and then 6, the arrow ends at 5, which follows the other's element.
+    # If it writes 5 and then 6 to a register, the arrow ends at 6, the only value that others see.
+    later_writes = _writes_of(later, edge.key)
+    if later_writes and not later_writes[0].is_list:
+        later_writes.reverse()
 
     # Each case lists the pairs of steps that can explain the edge, the best first.
-    read_from = [
-        (write, read)
-        for read, write in product(later_reads, writes[::-1])
-        if _observes(read, write)
-    ]
     match edge.kind:
         case "wr":
             scans = (read for read in later_reads if read.scanned)
-            pairs = read_from or [(write, scan) for scan, write in product(scans, writes)]
+            scanned = [(write, scan) for scan, write in product(scans, earlier_writes)]
+            pairs = _observed_writes(earlier_writes, later_reads) or scanned
         case "rw":
-            pairs = [pair for pair in product(reads, overwrites) if not _observes(*pair)]
+            earlier_reads = _reads_of(earlier, edge.key)
+            pairs = [pair for pair in product(earlier_reads, later_writes) if not _observes(*pair)]
         case "ww":
-            replaced = [write for write, _ in read_from if not write.is_list]
-            pairs = [
-                (first, second)
-                for first, second in product([*replaced, *writes[::-1]], overwrites)
-                if first.offset is None or second.offset is None or first.offset < second.offset
-            ]
+            # Prefer a write that the later one has read before it overwrote it, and else the last.
+            observed = _observed_writes(earlier_writes, later_reads)
+            replaced = [write for write, _ in observed if not write.is_list]
+            candidates = product([*replaced, *reversed(earlier_writes)], later_writes)
+            pairs = [pair for pair in candidates if _may_precede(*pair)]
         case _:
             pairs = []
     return _Ends(*pairs[0]) if pairs else _Ends(None, None)
+
+
+def _observed_writes(
+    writes: Sequence[PrintedStep], reads: Sequence[PrintedStep]
+) -> list[tuple[PrintedStep, PrintedStep]]:
+    """Pair each read with the writes that it has seen, the last write first."""
+    return [(write, read) for read in reads for write in reversed(writes) if _observes(read, write)]
+
+
+def _may_precede(first: PrintedStep, second: PrintedStep) -> bool:
+    """Return whether two writes may be in this order; in a Kafka log, their offsets tell."""
+    return first.offset is None or second.offset is None or first.offset < second.offset
 
 
 def _writes_of(steps: Sequence[PrintedStep], key: str) -> list[PrintedStep]:

@@ -12,6 +12,7 @@ from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from heapq import heappop, heappush
 from itertools import chain
+from operator import itemgetter
 from typing import Final, TypeAlias, TypeVar
 
 import numpy as np
@@ -57,6 +58,7 @@ from hearsay.shrinking.bisection import Bisection
 
 Json: TypeAlias = "bool | int | float | str | Sequence[Json] | Mapping[str, Json] | None"
 
+# The limits on what is drawn are guesses.
 TIMELINE_OPS_MAX: Final = 100_000
 """The most operations that the timeline draws; rates and quantiles always use all of them."""
 
@@ -195,29 +197,42 @@ def clients_of(ops: Sequence[Op]) -> list[int]:
     ends = {op.process: op.invoked if op.completed == FOREVER else op.completed for op in ops}
     retired = {op.process for op in ops if op.completed == FOREVER}
     # Subtract 1, so that a process that begins just as another ends does not overlap with it.
-    clients = peak_concurrency(begins.values(), (end - 1 for end in ends.values()))
+    concurrency = peak_concurrency(begins.values(), (end - 1 for end in ends.values()))
 
+    # A client goes by the number of its first process.
     client_of: dict[int, int] = {}
-    idle_from: dict[int, int] = {}
-    longest_idle: list[tuple[int, int]] = []  # A heap of (idle since, client).
+    idle = _IdleClients()
     for process, begins_at in sorted(begins.items(), key=lambda item: item[1]):
-        # A client goes by the number of its first process; ``client == process`` means a new one.
-        client = client_of.get(process - clients, process)
-        if process >= clients and idle_from.get(client, FOREVER) > begins_at:
-            # The client that the convention names is not free.
-            client = process
-            while longest_idle and longest_idle[0][0] <= begins_at and client == process:
-                since, other = heappop(longest_idle)
-                if idle_from[other] == since:  # Otherwise it has been used again since then.
-                    client = other
+        client = client_of.get(process - concurrency, process)  # This follows the convention.
+        if process >= concurrency and not idle.has(client, begins_at):
+            longest_idle = idle.pop_longest(begins_at)
+            client = process if longest_idle is None else longest_idle
         client_of[process] = client
 
-        if process in retired or len(begins) > ROWS_MAX:
-            idle_from[client] = ends[process]
-            heappush(longest_idle, (ends[process], client))
-        else:
-            idle_from[client] = FOREVER
+        becomes_free = process in retired or len(begins) > ROWS_MAX
+        idle.set_idle_from(client, ends[process] if becomes_free else FOREVER)
     return [client_of[op.process] for op in ops]
+
+
+class _IdleClients:
+    def __init__(self) -> None:
+        self._idle_from: dict[int, int] = {}
+        self._heap: list[tuple[int, int]] = []
+        """Pairs of a time and a client.  One is outdated if its client has been used again."""
+
+    def set_idle_from(self, client: int, at: int) -> None:
+        self._idle_from[client] = at
+        heappush(self._heap, (at, client))
+
+    def has(self, client: int, at: int) -> bool:
+        return self._idle_from.get(client, FOREVER) <= at
+
+    def pop_longest(self, at: int) -> int | None:
+        while self._heap and self._heap[0][0] <= at:
+            since, client = heappop(self._heap)
+            if self._idle_from[client] == since:
+                return client
+        return None
 
 
 class StringTable:
@@ -370,10 +385,15 @@ def cluster_payload(
             "value": _packed(number(point.value) for point in points),
         }
 
+    log_index, log_term = itemgetter(0), itemgetter(1)  # The parts of a log's last position.
+
+    # A name's index chooses its colour, so all nodes are entered before any sync source.
+    node_names = list(cluster.terms)
+    for node in node_names:
+        names.intern(shorten(node))
+
     nodes: list[Json] = []
-    for node in cluster.terms:
-        names.intern(shorten(node))  # The nodes come first, so that their colours differ.
-    for node in cluster.terms:
+    for node in node_names:
         logs = cluster.logs.get(node, ())
         down = list(_outages(node, cluster, faults, end_ns))
         nodes.append(
@@ -388,8 +408,8 @@ def cluster_payload(
                 "roles": track(cluster.roles.get(node, ()), roles.intern),
                 "terms": track(cluster.terms[node], int),
                 "commits": track(cluster.commit_points.get(node, ()), int),
-                "logIndex": track(logs, lambda last: last[0]),
-                "logTerm": track(logs, lambda last: last[1]),
+                "logIndex": track(logs, log_index),
+                "logTerm": track(logs, log_term),
                 "sources": track(
                     cluster.sources.get(node, ()), lambda source: names.intern(shorten(source))
                 ),
@@ -407,19 +427,22 @@ def _outages(
     and its restart. The outage begins with the last such fault, or else with the last event.
     """
     boots = [boot.at for boot in cluster.boots if boot.node == node]
-    for last in (end for end in cluster.ends if end.node == node):
-        restart_ns = next((at for at in boots if at > last.at), end_ns)
+    exits = [end for end in cluster.ends if end.node == node]
+    for ended in exits:
+        restart_ns = next((at for at in boots if at > ended.at), end_ns)
         fault_times = (
             fault.confirmed
             for fault in faults
-            if node in fault.nodes and last.at < fault.confirmed <= restart_ns
+            if node in fault.nodes and ended.at < fault.confirmed <= restart_ns
         )
-        began_ns = last.at if last.reason else max(fault_times, default=last.at)
+        is_time_exact = bool(ended.reason)  # Otherwise it is only that of the node's last event.
+        began_ns = ended.at if is_time_exact else max(fault_times, default=ended.at)
         if began_ns < end_ns and restart_ns > 0:
-            yield max(began_ns, 0), min(restart_ns, end_ns), shorten(last.reason)
+            yield max(began_ns, 0), min(restart_ns, end_ns), shorten(ended.reason)
 
     # A trace reveals a crash only when the node restarts, so look for a final kill in the faults.
-    if boots and not any(end.node == node and end.at >= boots[-1] for end in cluster.ends):
+    seems_to_run_at_end = boots and all(ended.at < boots[-1] for ended in exits)
+    if seems_to_run_at_end:
         last_alive_ns = max([boots[-1], *(point.at for point in cluster.logs.get(node, ()))])
         for fault in faults:
             kills = node in fault.nodes and effects_of(fault.kind) & Effect.ENDS_PROCESS
@@ -535,10 +558,11 @@ def payload_of(
         if relevant := relevant_elements(anomaly, data.history):
             elements |= dict.fromkeys(anomaly.evidence, relevant)
 
-    names = StringTable()
+    names = StringTable()  # The next four statements fill it.
     cluster = cluster_payload(data.cluster, data.history.faults, names, end_ns)
     names.intern(CLIENTS)
     messages = messages_payload(data.messages, names)
+    logs = logs_payload(data.logs, names)
     return {
         "timed": data.is_timed,
         "begin": began_ns,
@@ -550,7 +574,7 @@ def payload_of(
         "unavailable": [[window.began, window.ended] for window in unavailable],
         "anomalies": anomalies_payload(anomalies, data.history, end_ns),
         "cause": cause_position(data.verdict),
-        "logs": logs_payload(data.logs, names),
+        "logs": logs,
         "cluster": {**cluster, "names": names.as_list()},
         "messages": messages,
     }

@@ -107,6 +107,14 @@ def test_limit_is_on_the_messages_between_servers(
     assert type(verdict).__name__.lower() == word
 
 
+@pytest.mark.parametrize(("of_run", "given", "word"), [(1, 0, "invalid"), (0, 1, "valid")])
+def test_limit_given_to_a_check_replaces_that_of_the_run(
+    tmp_path: Path, of_run: Setting, given: Setting, word: str
+) -> None:
+    result = hearsay.check(stored(tmp_path, of_run).path, options={"msgs-per-op-max": given})
+    assert type(result.verdicts["limits"]).__name__.lower() == word
+
+
 def test_exceeded_limit_is_named_with_its_metric(tmp_path: Path) -> None:
     done = hearsay_here("check", stored(tmp_path, "0.5").path, cwd=tmp_path)
     assert done.returncode == 1

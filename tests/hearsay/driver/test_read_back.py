@@ -9,6 +9,7 @@ import pytest
 
 from hearsay.base.units import MS, Nanos
 from hearsay.base.user_errors import UserCodeFailed
+from hearsay.driver.driver import Driver
 from hearsay.driver.faults.fault_queue import FaultTime
 from hearsay.driver.read_back import RECENT_WRITES, WAIT_MAX_NS, ReadBack
 from hearsay.driver.run_state import Phase
@@ -24,10 +25,10 @@ from hearsay.histories.calls.call import (
     Write,
 )
 from hearsay.histories.op import ProcessId
-from hearsay.workloads.generators.base import Calls, Invoke, once
+from hearsay.workloads.generators.base import Calls, Invoke, Repeat, once
 from tests.hearsay.driver.fake_store import SERVES, Reply, Request
 from tests.hearsay.driver.short_run import calls_in, short_run
-from tests.hearsay.virtual_run import Run
+from tests.hearsay.virtual_run import Run, answer, final_reads, some_options
 
 P0, P1 = ProcessId(0), ProcessId(1)
 NOW, UNKNOWN = Nanos(0), Indeterminate("no answer")
@@ -177,23 +178,23 @@ def test_each_node_gets_one_read_at_a_time_and_none_after_it_has_failed_one() ->
 def test_only_a_call_that_could_hide_a_loss_waits(call: Call, *, waits: bool) -> None:
     read_back = after_writes("a")
     read_back.record_injection(next_op=10)
-    assert (read_back.delays(call, {0: P0}, NOW) is not None) == waits
+    assert (read_back.hold_back(call, {0: P0}, NOW) is not None) == waits
 
 
 def test_a_call_waits_until_its_key_is_read_but_not_for_long() -> None:
     read_back = after_writes("a", "b")
     read_back.record_injection(next_op=10)
-    assert read_back.delays(Write("a", 9), {0: P0}, NOW) == WAIT_MAX_NS
+    assert read_back.hold_back(Write("a", 9), {0: P0}, NOW) == WAIT_MAX_NS
     assert list(read_back.take_reads({0: P0})) == [Invoke(P0, Read("a"))]
-    assert read_back.delays(Write("a", 9), {}, Nanos(WAIT_MAX_NS)) is None
+    assert read_back.hold_back(Write("a", 9), {}, Nanos(WAIT_MAX_NS)) is None
 
     # The next call waits for the same read, and does not make it a second time.
-    assert read_back.delays(Write("a", 10), {0: P1}, Nanos(WAIT_MAX_NS)) is not None
+    assert read_back.hold_back(Write("a", 10), {0: P1}, Nanos(WAIT_MAX_NS)) is not None
     read_back.record_read(P0, Ok(1))
     assert list(read_back.take_reads({0: P1})) == []
-    assert read_back.delays(Write("a", 10), {0: P0}, Nanos(WAIT_MAX_NS)) is None
-    assert read_back.delays(Write("a", 11), {0: P0}, Nanos(WAIT_MAX_NS)) is None
-    assert read_back.delays(Write("b", 10), {0: P0}, Nanos(WAIT_MAX_NS)) is not None
+    assert read_back.hold_back(Write("a", 10), {0: P0}, Nanos(WAIT_MAX_NS)) is None
+    assert read_back.hold_back(Write("a", 11), {0: P0}, Nanos(WAIT_MAX_NS)) is None
+    assert read_back.hold_back(Write("b", 10), {0: P0}, Nanos(WAIT_MAX_NS)) is not None
 
 
 # --- in a run ------------------------------------------------------------------------
@@ -265,3 +266,20 @@ def test_a_final_call_that_changes_a_key_does_not_wait_for_a_read_back() -> None
     run = short_run(generator=Calls(()), final_generator=lambda _: final, read_back=read_back)
     run.at(MS, lambda: read_back.record_injection(next_op=10))
     assert {call.call for call in run.run().invoked} == {Dequeue("k")}
+
+
+def test_no_call_is_made_after_the_final_calls_have_raised() -> None:
+    undo_at = 400 * MS
+
+    def final_calls() -> list[Call]:
+        if run.now >= undo_at:
+            raise UserCodeFailed("final_calls raised")
+        return []
+
+    # The calls take 100 ms, so all clients are free just when the fault is undone.
+    faults = [FaultTime(Nanos(100 * MS), Nanos(300 * MS))]
+    read_back = ReadBack(final_calls, has_own_checkers=False)
+    driver = Driver(some_options(), Repeat(once(Write("k", 1))), final_reads, faults, read_back)
+    run = Run(driver, lambda _, call, __: [(100 * MS, answer(call))])
+
+    assert max(event.time for event in run.run().invoked) < undo_at

@@ -92,7 +92,7 @@ def test_no_read_is_awaited_if_a_majority_is_dead() -> None:
     assert phases_of(run).index(Phase.FINAL) < phases_of(run).index(Phase.RECOVERING)
 
 
-def test_a_read_that_is_awaited_in_vain_puts_the_final_reads_after_the_is_write() -> None:
+def test_a_read_that_is_awaited_in_vain_puts_the_final_reads_after_the_writes() -> None:
     phases = phases_of(short_run(failing(REFUSES, until=DEADLINE - SECOND)).run())
     assert phases.index(Phase.RECOVERING) < phases.index(Phase.FINAL)
 
@@ -152,7 +152,7 @@ def old_key_run(reply: Reply, *, until: int = FOREVER, recovery_max: int = RECOV
     ).run()
 
 
-def test_final_reads_that_failed_are_made_again_after_the_is_write() -> None:
+def test_final_reads_that_failed_are_made_again_after_the_writes() -> None:
     run = old_key_run(REFUSES, until=DEADLINE - SECOND)
     assert phases_of(run).count(Phase.FINAL) == 2
     assert events_of(run, NotRecovered) == []
@@ -242,6 +242,12 @@ def test_a_change_is_lost_once_nothing_new_has_come_for_the_time_of_a_recovery()
     assert RECOVERY_MAX < duration_of(run, Phase.FINAL) < RECOVERY_MAX + SECOND
     assert lag_check(run).last_reads_from is not None
     assert topics_of(run) == set()
+
+
+def test_a_pause_of_hearsay_gives_a_late_write_more_time() -> None:
+    run = short_run(lacks_writes=lambda history: bool(history.ops))
+    run.at(4 * SECOND, lambda: run.driver.record_pause(2 * SECOND, run.now))
+    assert duration_of(run.run(), Phase.FINAL) > RECOVERY_MAX + 2 * SECOND
 
 
 def test_a_round_that_is_cut_short_does_not_replace_the_earlier_ones() -> None:

@@ -283,7 +283,7 @@ def test_answers_that_change_nothing_are_service_only_if_there_are_many_in_a_row
     assert story.violation() is None
 
 
-def test_an_answer_that_changes_nothing_does_not_show_that_a_node_accepts_is_write() -> None:
+def test_an_answer_that_changes_nothing_does_not_show_that_a_node_accepts_writes() -> None:
     story = Story()
     story.calls(SWAP, REFUSED)
     story.calls(SWAP, NOT_SWAPPED)
@@ -442,11 +442,11 @@ def test_only_reads_that_failed_lately_are_lacking() -> None:
     story.calls(READ, REFUSED)
     since = story.now
     story.calls(WRITE, REFUSED)
-    assert not story.tracker.lacks_reads(since)
+    assert not story.tracker.have_reads_failed(since)
 
     story.calls(READ, REFUSED)
-    assert story.tracker.lacks_reads(since, "read")
-    assert not story.tracker.lacks_reads(since, "scan")
+    assert story.tracker.have_reads_failed(since, "read")
+    assert not story.tracker.have_reads_failed(since, "scan")
 
 
 def test_a_node_that_has_served_since_healing_may_fail_a_call_again() -> None:

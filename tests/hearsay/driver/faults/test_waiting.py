@@ -100,7 +100,7 @@ class Script:
 
     def _act(self, now: Nanos) -> None:
         scheduler = self.scheduler
-        scheduler.undo_and_inject(now)
+        scheduler.begin_due_step(now)
         for effect in self._outbox.take():
             if isinstance(effect, Inject):
                 began = FaultBegan(
@@ -413,7 +413,7 @@ def test_no_fault_begins_in_a_bisection() -> None:
     outbox = Outbox()
     scheduler = FaultScheduler([held(0)], some_options(), outbox)
     scheduler.allow_new_faults(is_allowed=False)
-    scheduler.undo_and_inject(Nanos(0))
+    scheduler.begin_due_step(Nanos(0))
     assert not any(isinstance(effect, Inject) for effect in outbox.take())
 
 
@@ -447,7 +447,7 @@ def test_a_stall_that_begins_while_the_fault_waits_for_something_else_is_awaited
 
 def test_the_run_goes_on_while_its_last_fault_is_injected() -> None:
     scheduler = FaultScheduler([held(0, is_required=True)], some_options(), Outbox())
-    scheduler.undo_and_inject(Nanos(0))
+    scheduler.begin_due_step(Nanos(0))
     assert scheduler.prolongs_run
 
 
@@ -488,3 +488,15 @@ def test_reads_that_stall_beyond_the_limit_are_waited_for_although_they_once_suc
         options={"failover_time_ns": 30 * SECOND},
     )
     assert len(script.run()) == 2
+
+
+def test_a_required_fault_is_given_up_if_the_system_may_stall_for_ever() -> None:
+    script = Script(
+        lambda _: "r1 W1",
+        faults=[held(1, is_required=True)],
+        dead="n0",
+        options={"automatic_failover": False},
+    )
+    assert script.run() == []
+    assert 30 < script.ended_s < 31
+    assert "untried-faults" in script.closing_topics()

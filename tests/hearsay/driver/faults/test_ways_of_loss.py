@@ -121,7 +121,10 @@ class Store(Run):
         if kind == TRANSFER:
             self.serves_from = FOREVER if self.flaw == TRANSFER else 0
             self.lead(target.nodes[0])
-            return (*effects, *self.driver.record_outcome(number, "", self.now, took_effect=True))
+            return (
+                *effects,
+                *self.driver.record_background_end(number, "", self.now, took_effect=True),
+            )
 
         self.hit[number] = target.nodes
         if self.leader in target.nodes and kind != self.flaw:
