@@ -67,7 +67,7 @@ class TraceRecorder:
         try:
             written = os.write(self._fd, lines)
         except OSError as error:
-            if error.errno != errno.ENOSPC or not self._free_space():
+            if error.errno not in (errno.ENOSPC, errno.EDQUOT) or not self._free_space():
                 raise StorageError(f"{self._path}: {error.strerror}") from error
             written = 0
         if written == len(lines):

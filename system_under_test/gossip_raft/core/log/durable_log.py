@@ -10,7 +10,8 @@ are damaged. A crash can leave only the last write unfinished, so:
 3. If the very last record was durable and got damaged later, that cannot be told from a torn write,
    so it is cut off, too.
 4. Compaction rewrites the log and ends it with a ``Sealed`` record. The new log is synced before it
-   replaces the old one, so damage before that record raises ``DamagedLog``.
+   replaces the old one, so damage before that record raises ``DamagedLog``.  But if it begins
+   right after ``Owner``, only the caller can tell, by the snapshot that lies beside the log.
 """
 
 from __future__ import annotations

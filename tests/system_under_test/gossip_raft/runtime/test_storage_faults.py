@@ -207,6 +207,17 @@ def test_a_missing_log_is_refused_where_a_node_has_run(tmp_path: Path) -> None:
         loaded(tmp_path)
 
 
+def test_a_compacted_log_that_ends_after_its_first_record_is_no_new_log(tmp_path: Path) -> None:
+    new, compacted = tmp_path / "new", tmp_path / "compacted"
+    loaded(new)
+    filled(compacted)
+    os.truncate(compacted / "wal.log", (new / "wal.log").stat().st_size)
+
+    assert loaded(new) == DurableState()
+    with pytest.raises(CorruptLog, match="ends after its first record"):
+        loaded(compacted)
+
+
 def test_a_rebuilt_node_knows_that_it_lost_its_disk_and_keeps_the_damaged_log(
     tmp_path: Path,
 ) -> None:
