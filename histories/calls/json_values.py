@@ -141,10 +141,12 @@ def _with_placeholders(data: Any) -> Any:
             return {"f": "read", "key": ""}
         case {"type": "ok", "values": list()}:
             return {**data, "values": []}
-        case dict():
+        case {"f": str()}:  # A stock call.
             return {
                 k: None if k in VALUE_FIELDS else _with_placeholders(v) for k, v in data.items()
             }
+        case dict():
+            return {k: _with_placeholders(v) for k, v in data.items()}
         case list():
             return list(map(_with_placeholders, data))
         case _:

@@ -83,9 +83,9 @@ def times_of(
         # Only the order of the file covers all entries, so the times must not contradict it.
         share = f"{len(timed):,} of {len(entries):,} entries have a time"
         if not ordered and not _is_jitter(timed, times_ns):
-            untimed = next(
-                entry for entry in entries if entry.time is None and entry.type != "info"
-            )
+            # Blame an "info" only if there is no other, since it usually needs no time.
+            without_time = (entry for entry in entries if entry.time is None)
+            untimed = min(without_time, key=lambda entry: entry.type == "info")
             problem = f"is missing: only {share}, and those contradict the order of the file"
             raise CodecError(problem, untimed, "time")
         note = f"Only {share}: events are numbered in the order of the file, from 0."

@@ -205,15 +205,21 @@ class _Parser:
     # --- tokens ------------------------------------------------------------------
 
     def _peek(self) -> str:
-        lexeme = _TOKEN.match(self._text, self._offset)
+        lexeme = self._next_token()
         return "" if lexeme is None else lexeme[1]
 
     def _take(self) -> str:
-        lexeme = _TOKEN.match(self._text, self._offset)
+        lexeme = self._next_token()
         if lexeme is None:
             return ""
         self._offset = lexeme.end()
         return lexeme[1]
+
+    def _next_token(self) -> re.Match[str] | None:
+        lexeme = _TOKEN.match(self._text, self._offset)
+        if lexeme is None and self._text[self._offset :].strip():
+            raise MalformedHistory("a quotation mark is not closed", line=self._line)
+        return lexeme
 
     def _key(self, f: str) -> str:
         lexeme = self._take()

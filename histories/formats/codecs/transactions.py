@@ -207,7 +207,7 @@ class TxnCodec:
         done = [part for step in steps for part in _with_implied_read(step)]
         if len(done) > len(steps):
             txn = self._txn(completed_store, done, completion)
-        yield DecodedOp(txn, Ok(*self._answers(store, done, completion)))
+        yield DecodedOp(txn, Ok(*self._answers(completed_store, done, completion)))
 
         # The invocation of a read should have no value, an empty one, or that of its completion.
         for step, completed in zip(invoked_steps, steps, strict=False):

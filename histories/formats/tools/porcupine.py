@@ -53,7 +53,7 @@ _KINDS: Final = {
 
 _INDETERMINATE_ERRORS: Final = ("maybe", "unknown", "timeout", "timed out", "deadline")
 _DEFINITE_ERROR: Final = re.compile(
-    r"^fail(ed)?$|version|nokey|mismatch|wrong|not ?leader|refus|reject"
+    r"^fail(ed)?$|(?<!con)version|nokey|mismatch|wrong.?(leader|group)|not ?leader|refus|reject"
 )
 """Matches errors that prove a call had no effect.  After any other, its outcome is unknown."""
 _NOT_FOUND_ERROR: Final = re.compile(r"no.?key|no.?such.?key|not.?found|not.?exist|^(err)?empty$")

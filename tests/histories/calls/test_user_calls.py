@@ -33,6 +33,7 @@ from hearsay.histories.calls.call import (
     Write,
     observes,
 )
+from hearsay.histories.calls.json_values import convert
 from hearsay.histories.calls.keys import with_prefix
 from hearsay.histories.calls.user_calls import call_classes_visible_to, restore_calls
 from hearsay.histories.calls.values import (
@@ -42,7 +43,7 @@ from hearsay.histories.calls.values import (
     value_from_key,
     value_key,
 )
-from hearsay.histories.cluster.event import Completed, Event, Invoked, JournalHeader
+from hearsay.histories.cluster.event import Completed, Event, Invoked, JournalHeader, WorkloadState
 from hearsay.histories.errors import MalformedHistory
 from hearsay.histories.formats.codecs.registers import RegisterCodec
 from hearsay.histories.formats.codecs.user_calls import UserCallCodec
@@ -385,3 +386,8 @@ def test_a_class_without_methods_sees_the_calls_that_it_names() -> None:
         call = Write
 
     assert call_classes_visible_to([Named()]) == (Write,)
+
+
+def test_only_a_call_has_values_in_fields_named_like_those_of_a_call() -> None:
+    state = {"event": "workload_state", "time": 1, "values": {"expected": "[1]"}}
+    assert convert(state, WorkloadState).values == {"expected": "[1]"}

@@ -239,6 +239,31 @@ def test_a_put_with_err_maybe_takes_effect_before_it_returns(
     assert check(dicts, model="versioned-kv").word == word
 
 
+@pytest.mark.parametrize(
+    ("error", "word"),
+    [
+        ("ErrWrongLeader", "invalid"),
+        ("ErrVersion", "invalid"),
+        ("something went wrong", "valid"),
+        ("type conversion error", "valid"),
+    ],
+)
+def test_a_put_with_a_vague_error_may_have_taken_effect(
+    tmp_path: Path, error: str, word: str
+) -> None:
+    records = [
+        {"Call": 10, "Return": 15, "Input": PUT_A | {"Version": 0}, "Output": {"Err": error}},
+        {"Call": 20, "Return": 30, "Input": GET, "Output": {"Value": "a", "Version": 1}},
+    ]
+    (path := tmp_path / "history.json").write_text(json.dumps(records))
+    assert check(path, model="versioned-kv").word == word
+
+
+def test_the_rows_of_a_scan_are_in_the_store_that_only_its_completion_names(tmp_path: Path) -> None:
+    calls = "txn [3 [[:w 1 5]]] ok [3 [[:w 1 5]]]; txn nil ok [3 [[:rp :true {1 5}]]]"
+    assert word_for(tmp_path, calls, workload="wr") == "valid"
+
+
 @pytest.mark.parametrize(("mark", "word"), [("", "valid"), (" :final-read? true", "invalid")])
 def test_a_final_read_has_either_mark(tmp_path: Path, mark: str, word: str) -> None:
     calls = f"txn [[:append 1 6]] ok [[:append 1 6]]; txn [[:r 1 nil]]{mark} ok [[:r 1 []]]"

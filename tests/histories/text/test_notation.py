@@ -108,6 +108,7 @@ def test_lines_are_numbered_by_invocation_and_comments_skipped() -> None:
         ("0: write x 1 [1, 9223372037 s]", "line 1: the time 9223372037 s is too large"),
         (f"0: write x 1 [1, {'9' * 5000}]", "is too large"),
         ("\n0: write x 1 [2, 1]", "line 2: field 'completed': op 0: completed"),
+        ('0: write x 1: "failed [1, 2]', "line 1: a quotation mark is not closed"),
         ("0: write x 2 [2, 6]\n\n0: write x 1 [1, 5]", "line 1: field 'process': op 1: process 0"),
     ],
 )
