@@ -40,7 +40,7 @@ def reseed(generator: Any, rng: random.Random) -> Any:
     Generators are dataclasses or structs; their streams are fields named ``rng_state``. These are
     also found in the generators that a field holds, directly or in a plain tuple.
     """
-    if isinstance(generator, tuple):
+    if type(generator) is tuple:
         return tuple(reseed(part, rng) for part in generator)
     replace_fields: Callable[..., Any]
     if isinstance(generator, Struct):

@@ -69,7 +69,7 @@ class Drain:
 
     Attributes:
         unknown: The dequeues of unknown outcome so far.
-        empty: The times of the empty answers since the last element.
+        empty: The empty answers since the last element.
         workers: 0 in the first drain, where one empty answer ends a queue.  If the drain is
             repeated because elements are missing, it is the number of workers.  An empty answer
             may then be chance, so a queue ends only after many in a row for each worker, or
@@ -79,7 +79,7 @@ class Drain:
     keys: tuple[str, ...]
     due: Nanos = Nanos(0)  # noqa: RUF009  The default is an immutable int.
     unknown: tuple[Completion, ...] = ()
-    empty: tuple[Nanos, ...] = ()
+    empty: tuple[Completion, ...] = ()
     workers: int = 0
 
     def next(self, context: Context) -> tuple[Decision, Generator]:
@@ -100,8 +100,9 @@ class Drain:
         if isinstance(outcome, Ok):
             if outcome.values:
                 return replace(self, empty=())
-            empty = (*self.empty, completion.time)
-            if may_be_chance(empty, self.workers):
+            empty = (*self.empty, completion)
+            times = tuple(answer.time for answer in empty if answer.call.key == key)
+            if may_be_chance(times, self.workers):
                 return replace(self, empty=empty)
             return replace(self, keys=others, empty=())  # This queue is done.
 

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import random
+from typing import NamedTuple
 
 import pytest
 
@@ -21,11 +22,19 @@ def refused(call: Call, now: Nanos) -> tuple[Nanos, Outcome]:
 
 def calls(generator: Generator) -> list[Call]:
     done = simulate(generator, concurrency=3, answer=refused, calls_max=100)
-    return [each.call for each in done]
+    return [completion.call for completion in done]
 
 
 @pytest.mark.parametrize("name", WORKLOADS)
-def test_a_workload_that_draws_its_calls_makes_others_when_it_is_redrawn(name: str) -> None:
+def test_a_workload_with_random_calls_makes_others_when_it_is_reseeded(name: str) -> None:
     one, other = (WORKLOADS[name].generator(random.Random(seed)) for seed in (1, 2))
-    rng_state = calls(one) != calls(other)
-    assert (calls(reseed(one, random.Random(3))) != calls(one)) == rng_state
+    is_random = calls(one) != calls(other)
+    assert (calls(reseed(one, random.Random(3))) != calls(one)) == is_random
+
+
+def test_a_named_tuple_in_a_generator_keeps_its_type() -> None:
+    class Held(NamedTuple):
+        key: str
+
+    (held,) = reseed((Held("k"),), random.Random(1))
+    assert held.key == "k"
