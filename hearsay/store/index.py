@@ -248,7 +248,11 @@ class RunIndex:
         known = self._rows_of(folder)
         complete = True
         fresh: list[str] = []
-        for entry in os.scandir(self._root / folder):
+        try:
+            entries = list(os.scandir(self._root / folder))
+        except (PermissionError, FileNotFoundError):  # It is lost+found, say, or was just deleted.
+            entries, complete = [], False
+        for entry in entries:
             name = f"{folder}/{entry.name}"
             mtime_ns = known.pop(name, None)  # It is ``None`` if the run is not indexed yet.
             if mtime_ns is None and not Path(entry.path, "run.json").is_file():

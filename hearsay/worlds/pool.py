@@ -166,8 +166,10 @@ class _Worker(Generic[Item, Result]):
 
     def kill_if_overdue(self) -> None:
         """Kill this worker if it is overdue.  ``result()`` will then raise ``WorkerDied``."""
-        if self.busy and self._is_overdue():
+        has_answered = self.connection.poll()
+        if self.busy and not has_answered and self._is_overdue():
             self._process.kill()
+            self.is_dead = True  # It must not get another item, even if it has just answered.
 
     def submit_next(self, items: Iterator[Item]) -> None:
         """Give this worker the next of ``items`` to work on, if any is left."""

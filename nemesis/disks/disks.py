@@ -594,10 +594,12 @@ class Disks(NodeHooks):
             await self._nodes.launch(node)
             expired = loop_deadline(DAMAGED_START_TIMEOUT_S)
             # A removed node cannot become ready before it is a member again.
-            while node not in self._removed and (
-                problem := await self._nodes.not_ready_reason(node)
-            ):
+            while node not in self._removed:
+                reason = await self._nodes.not_ready_reason(node)
+                if not reason:
+                    break
                 if expired() or attempt.exit:
+                    problem = reason
                     break
                 await pause(POLL_INTERVAL_S)
             if problem is None:

@@ -149,7 +149,9 @@ class Client(MaelstromClient):
 def key_number(key: str) -> int:
     """Return the integer that stands for a key: 7 for "k7", and 702 for its part "k7.2"."""
     group, _, part = key.removeprefix("k").partition(".")
-    return int(group) * 100 + int(part, 36) if part else int(group)
+    if not part:
+        return int(group)
+    return int(group) * 100 + int(part, 10 if part.isdigit() else 36)  # A part may be a letter.
 
 
 def log_name(key: str) -> str:

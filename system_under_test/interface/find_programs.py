@@ -7,6 +7,8 @@ import shutil
 from pathlib import Path
 from typing import Final
 
+from hearsay.histories.text.formatting import natural_key
+
 _SEARCH_GLOBS: Final = ("usr/lib/postgresql/*/bin", "usr/local/sbin", "usr/sbin")
 """Globs for folders that are often not on PATH. Matches are tried in descending order of name."""
 
@@ -24,8 +26,10 @@ def find_program(name: str, *, package: str, installer: str = "apt install") -> 
     Raises:
         FileNotFoundError: The program is not installed.
     """
-    matches = (sorted(Path("/").glob(pattern), reverse=True) for pattern in _SEARCH_GLOBS)
-    folders = (str(folder) for found in matches for folder in found)
+    folders = []
+    for pattern in _SEARCH_GLOBS:
+        found = map(str, Path("/").glob(pattern))
+        folders += sorted(found, key=natural_key, reverse=True)  # The newest version comes first.
     path = os.pathsep.join((os.environ.get("PATH", os.defpath), *folders))
     program = shutil.which(name, path=path)
     if program is None:

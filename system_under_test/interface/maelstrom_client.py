@@ -70,7 +70,7 @@ class MaelstromClient:
                     raise MaelstromError(answer["code"], str(answer.get("text") or ""))
                 return answer
             # A late answer to an earlier request is skipped, but one to no request is malformed.
-            answers_earlier_request = body.get("in_reply_to") in range(self._msg_id)
+            answers_earlier_request = body.get("in_reply_to") in range(1, self._msg_id)
             if body.get("type") == f"{kind}_ok" and not answers_earlier_request:
                 AnswerBody(body, self._node, kind).reject(f"its in_reply_to is not {self._msg_id}")
         raise ConnectionError("the node has ended")

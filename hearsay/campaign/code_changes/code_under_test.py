@@ -71,8 +71,9 @@ def _uncommitted_changes(folder: Path | None, top: str, files: Iterable[Path]) -
     """Return the diff of the repository at ``top``, and those of ``files`` that it lacks."""
     changes = git_output(folder, "diff", "--no-ext-diff", "--no-textconv", "HEAD", "--")
     # Other files that git does not track, such as the run store, are no change.
-    if own_files := [str(path) for path in files if path.is_relative_to(top)]:
-        changes += git_output(folder, "ls-files", "--others", "--", *own_files)
+    own_files = [str(path) for path in files if path.is_relative_to(top)]
+    if own_files and (untracked := git_output(folder, "ls-files", "--others", "--", *own_files)):
+        changes += untracked + git_output(folder, "hash-object", "--", *own_files)
     return changes
 
 

@@ -12,6 +12,7 @@ from msgspec import Struct
 from hearsay.campaign.code_changes.changed_lines import CLUSTER, ChangedLines
 from hearsay.campaign.records import TaskResult
 from hearsay.campaign.task import Task
+from hearsay.options.option_types import setting_key
 from hearsay.options.system_table import BUILT_IN
 from hearsay.system_under_test.programs.processes.line_coverage import Line
 
@@ -88,7 +89,8 @@ def _may_measure(task: Task, lines: frozenset[Line]) -> bool:
     if not task.live:
         return True
     options = task.options
-    election_ms = options.settings.get("election_timeout_ms", LIVE_ELECTION_MIN_MS)
+    settings = {setting_key(name): value for name, value in options.settings.items()}
+    election_ms = settings.get("election-timeout-ms", LIVE_ELECTION_MIN_MS)
     return (
         task.options.system == BUILT_IN
         # All other code of the cluster runs in the simulator, where slowness does no harm.

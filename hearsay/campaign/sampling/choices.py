@@ -160,7 +160,6 @@ class _ChoicesBuilder:
             contended=tuple(filter(self._has_many_keys, workloads)),
             burst_clients=self._burst_clients(),
             knows_leader=knows_leader(self._system),
-            shares_nodes=overrides(self._system, "address"),
             left_out={reason: tuple(names) for reason, names in self._excluded.items()},
             forbidden=self._forbidden,
         )

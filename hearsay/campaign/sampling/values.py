@@ -57,7 +57,6 @@ class Choices(Struct, frozen=True, kw_only=True):
         burst_clients: The most clients for a profile that asks for a crowd; 0 if no run gets more
             than the usual number.
         knows_leader: True if the system can say which node leads.
-        shares_nodes: True if the nodes run elsewhere, so that two runs would interfere.
         left_out: What is never tried, by the reason for that.
         forbidden: The kinds of faults among that which this machine does not allow.
     """
@@ -73,7 +72,6 @@ class Choices(Struct, frozen=True, kw_only=True):
     contended: tuple[str, ...] = ()
     burst_clients: int = 0
     knows_leader: bool = False
-    shares_nodes: bool = False
     left_out: dict[str, tuple[str, ...]] = {}
     forbidden: tuple[str, ...] = ()
 

@@ -46,6 +46,8 @@ from hearsay.cli.signals import interrupted_once
 from hearsay.cli.web.campaign_page import render_campaign_page
 from hearsay.options.parsing import system_in
 from hearsay.options.system_table import BUILT_IN
+from hearsay.planning.system_file import load_system
+from hearsay.system_under_test.interface.system import overrides
 
 if TYPE_CHECKING:
     from hearsay.campaign.workers.dask_workers import DaskWorkers
@@ -248,12 +250,15 @@ def _make_workers(
 ) -> LocalWorkers | DaskWorkers:
     jobs = options.jobs or cpu_count()
     if not options.dask and options.scheduler is None:
+        systems = map(load_system, map(system_in, raw_run_options(record.spec)))
+        if not options.jobs and any(overrides(system, "address") for system in systems):
+            # Its nodes run outside Hearsay, and two runs on the same nodes would interfere.
+            return LocalWorkers(settings, 1, on_tick)
+
         # ``record.choices`` is empty unless the campaign has random live runs.
         is_cpu_bound = any(choices.fixed.get("deterministic") for choices in record.choices)
         if options.jobs or not record.choices or is_cpu_bound:  # A deterministic run never idles.
             return LocalWorkers(settings, jobs, on_tick)
-        if any(choices.shares_nodes for choices in record.choices):
-            return LocalWorkers(settings, 1, on_tick)  # Two runs on the same nodes would interfere.
         # Live runs mostly wait, so up to four share a core.  But a heavy database must not starve,
         # so three of the four get work only while cores are idle.
         return LocalWorkers(settings, 4 * jobs, on_tick, extra=3 * jobs)

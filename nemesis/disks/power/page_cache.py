@@ -96,7 +96,8 @@ class PageCache:
         """Call this just before the node starts."""
         self.on_stop()  # Perhaps nobody has reported the end of its last process.
         for inode, stamp in self._stamps_at_stop.items():
-            if stamp != self._stamp(inode):  # Somebody else has changed it (rule 3).
+            # The copy is gone if it could not be brought up to date while the node was down.
+            if inode in self._copies and stamp != self._stamp(inode):  # See rule 3.
                 self._copies.pop(inode).close()
 
         self._is_running = True

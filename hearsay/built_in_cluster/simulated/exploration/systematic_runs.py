@@ -463,6 +463,7 @@ def _dense_plan(
             chosen["workload_options"] = {"deletes-percent": DELETES_PERCENT}
     if needs_plain_reads(given) and chosen.get("workload") not in PLAIN_READ_WORKLOADS:
         chosen.pop("workload", None)
+        chosen.pop("workload_options", None)
 
     chosen |= {name: value for name, value in given.items() if value is not None}
     densify = partial(_densify, rng, election_ns, rng.choice(topologies))

@@ -115,3 +115,11 @@ def test_a_failure_that_was_not_shrunk_gives_a_test_for_any_checkout(project: Pa
     names = runpy.run_path(str(shutil.copy(store / test, clone)))
     assert names["project"]() == clone
     assert names["OPTIONS"]["system"] == "db/night_toy.py:system"
+
+
+def test_an_edit_of_a_system_that_git_does_not_track_is_a_change() -> None:
+    git("commit", "--allow-empty", "--no-gpg-sign", "-m", "x")
+    _, before = begun()
+    Path("night_toy.py").write_text(f"{SYSTEM}# edited\n")
+    _, after = begun()
+    assert before.changes != after.changes

@@ -82,6 +82,12 @@ def test_consecutive_seeds_go_through_all_workloads_and_their_options() -> None:
     assert {("append", "refused-percent", 20), ("echo", "payloads", "texts")} <= settings
 
 
+def test_a_workload_that_lease_reads_rule_out_takes_its_options_along() -> None:
+    seed = WORKLOAD_CASES.index(("append", {"refused-percent": 20}))
+    options = explorer_of("workloads")(seed, {"reads": "lease"}).options
+    assert "refused-percent" not in options.workload_options
+
+
 @pytest.mark.deep
 def test_some_random_runs_have_large_entries_and_some_have_long_links() -> None:
     clusters = [explorer_of("random")(seed, {}).simulation for seed in range(40)]
