@@ -30,6 +30,7 @@ from hearsay.workloads.generators.final_reads import TRIES_MAX, read_all, reads_
 from hearsay.workloads.shapes import Answers
 
 FINAL_CALLS_MAX: Final = 10_000
+"""``final_calls`` may yield without end, so only this many are taken; a guess."""
 
 
 class Workload:
@@ -71,9 +72,10 @@ class Workload:
             *inconclusive* otherwise.  They run first; after an anomaly, the search for the
             ``model`` gets only a few seconds.  They may use what the workload has noted in its
             attributes, but nothing else that a run changes.
-        checker_state: The names of these attributes, such as ``("sold",)``; by default all that the
-            run changes.  The journal keeps them for later checks.  Such a check is refused if one
-            belongs to the class, or is not made of numbers, texts, tuples, lists, sets and dicts.
+        checker_state: The attributes that the workload fills during a run and that its checkers
+            read, such as ``("sold",)``; by default all that the run changes.  The journal keeps
+            them for later checks.  Such a check is refused if one of them is set on the class and
+            not on ``self``, or is not made of numbers, texts, tuples, lists, sets and dicts.
         answers: Maps a class of calls to the type of ``answer`` in ``Ok(answer)``, such as
             ``bool``, ``list[str]`` or ``int | None``; to ``None`` for ``Ok()``; or to a ``Shape``.
             An answer of another shape is an error of the client, and ends the run with exit code
@@ -151,7 +153,8 @@ class Workload:
 
         Each call goes to the client that has been idle longest, at the pace of ``--rate``.  The run
         ends after ``--time``, or earlier if the calls end.  After an unknown outcome, a client
-        repeats a recurring call that is ``read_only`` until it is answered again.
+        makes no writes until it gets an answer again.  It makes a ``read_only`` call instead, one
+        that you have yielded more than once.
         """
         raise NotImplementedError
 
@@ -170,11 +173,11 @@ class Workload:
         is also used to find out whether the system has recovered.  At most 10,000 are taken.
         Without any, a workload with a ``model`` and the stock ``Read`` ends by reading every key.
 
-        Those that read are also made after each fault, if their ``key`` was written shortly before.
-        If you have ``checkers``, this is limited to the kinds of calls that ``calls`` makes, too.
+        A final call that reads is also made after a fault, if its ``key`` was written shortly
+        before.  And after the final calls, Hearsay tests the recovery with a few more of ``calls``.
 
-        A few more of ``calls`` test the recovery.  They come before the final calls if you have
-        ``checkers``, and otherwise after them.
+        If you have ``checkers``, they can rely on the final calls being last.  The recovery is then
+        tested first, and after a fault only those kinds of reads are made that ``calls`` yields.
         """
         return ()
 
@@ -185,10 +188,13 @@ class Workload:
 
     def final_generator(self, calls: Sequence[Call]) -> Generator:
         """Return a generator in the place of ``final_calls``, given the run's calls so far."""
-        last = list(islice(self.final_calls(), FINAL_CALLS_MAX))
-        if not last and self.model is not None:
+        final_calls = list(islice(self.final_calls(), FINAL_CALLS_MAX))
+        if not final_calls and self.model is not None:
             # Read every key, but only with kinds of calls that the client is known to support.
             made = set(map(functions_of, calls))
             return read_all(read for read in reads_of(calls) if functions_of(read) in made)
-        tries = (UntilOk(Limit(TRIES_MAX, Repeat(once(call)))) for call in last)
-        return EachWorker(Phases(tuple(tries)))
+
+        def tries_of(call: Call) -> Generator:
+            return UntilOk(Limit(TRIES_MAX, Repeat(once(call))))
+
+        return EachWorker(Phases(tuple(map(tries_of, final_calls))))

@@ -120,7 +120,10 @@ def workload(which: str | Workload, settings: Mapping[str, Setting] | None = Non
 
 
 def independent_copy(chosen: Workload) -> Workload:
-    """Return a copy of a workload; if it holds its own methods, they are the copy's."""
+    """Return a deep copy of a workload, if possible.
+
+    In such a copy, ``self.checkers = (self.check,)`` refers to the copy, and sees its options.
+    """
     try:
         return copy.deepcopy(chosen)
     except (TypeError, copy.Error):  # It holds a lock, say.
@@ -153,7 +156,9 @@ def describe_workload(which: str | Workload) -> str:
 
 
 def options(which: str | Workload) -> tuple[Option, ...]:
-    """Return the options of a workload but its limits; those that every workload has come last.
+    """Return a workload's own options, and then those that all workloads have.
+
+    The limits on its metrics are left out; see ``all_options``.
 
     Raises:
         UnknownWorkload: No workload has that name.

@@ -14,7 +14,6 @@ from collections.abc import Callable, Collection, Iterable, Mapping
 from dataclasses import dataclass, replace
 from enum import Enum
 from functools import cache
-from itertools import product
 from typing import Any, ClassVar, Final, Literal, TypeAlias, TypeVar, cast, get_args, get_origin
 
 import msgspec
@@ -31,7 +30,7 @@ T = TypeVar("T")
 NUMBER_MAX: Final = 1_000_000
 """The largest number that ``option`` allows by default: some options determine memory use."""
 
-_UNITS: Final = ((r"[_ ]ms\b|milliseconds", 10**6), (r"_s\b|seconds", 10**9))
+_NS_BY_UNIT_PATTERN: Final = {r"[_ ]ms\b|milliseconds": 10**6, r"_s\b|seconds": 10**9}
 """Patterns that show the unit of an option in its name or description, with its nanoseconds."""
 _BOOLEANS: Final = {
     "yes": True,
@@ -68,9 +67,14 @@ def option(default: T, meaning: str, *, least: int = 0, most: int = NUMBER_MAX) 
 
 
 class _Declaration(staticmethod):  # type: ignore[type-arg]
-    """Reads as its default.  ``staticmethod`` does that in C: generators read options often."""
+    """What ``option`` leaves in a class.
 
-    # They are no arguments, because since Python 3.15 ``staticmethod.__new__`` takes only one.
+    ``workload.keys_active`` gives the default, and ``vars(cls)["keys_active"]`` gives this object.
+    ``staticmethod`` does that for any value, and is fast, which matters because generators read
+    options often.
+    """
+
+    # ``option`` sets these afterwards, since ``staticmethod`` takes only one argument.
     description: str
     bounds: tuple[int, int]
 
@@ -137,8 +141,10 @@ class Option:
 
     def _convert_duration(self, text: str) -> str | float:
         """Convert a duration, "2s", to a number, if the option's name or description has a unit."""
-        if self.kind in (int, float) and (time_ns := parse_nanos(text)) is not None:
-            for label, (pattern, unit_ns) in product((self.attribute, self.description), _UNITS):
+        if self.kind not in (int, float) or (time_ns := parse_nanos(text)) is None:
+            return text
+        for label in (self.attribute, self.description):  # The name decides first.
+            for pattern, unit_ns in _NS_BY_UNIT_PATTERN.items():
                 if re.search(pattern, label):
                     return float(time_ns / unit_ns)
         return text
@@ -174,16 +180,18 @@ def with_settings(
     owner: T,
     settings: Mapping[str, Setting],
     base: type = object,
-    copied: Callable[[T], T] = copy.copy,
+    make_copy: Callable[[T], T] = copy.copy,
 ) -> T:
     """Return a copy of ``owner`` with those of ``settings`` applied that name its options.
+
+    Without any settings, return ``owner`` itself.
 
     Raises:
         BadSetting: An option cannot have that value.
     """
     if not settings:
         return owner
-    changed = copied(owner)
+    changed = make_copy(owner)
     for declared in declared_options(owner, base):
         for name in sorted(settings.keys() & {declared.name, declared.attribute}):
             # The owner may be a frozen dataclass.
@@ -216,20 +224,21 @@ def parse_settings(texts: Iterable[str], known: Iterable[Option], what: str) -> 
 
 
 @cache
-def _class_options(kind: type, base: type) -> tuple[Option, ...]:
+def _class_options(owner_class: type, base: type) -> tuple[Option, ...]:
     found: dict[str, Option] = {}
-    for ancestor in reversed(kind.__mro__):
+    for ancestor in reversed(owner_class.__mro__):
         for name, annotation in inspect.get_annotations(ancestor).items():
             if name.startswith("_") or hasattr(base, name):
                 continue
-            declared = _resolve(ancestor, name, annotation)
-            if get_origin(declared) is ClassVar:
+            option_type = _resolve(ancestor, name, annotation)
+            if get_origin(option_type) is ClassVar:
                 continue
 
             # A subclass that declares the option again without ``option`` keeps its description.
-            found[name] = replace(found.get(name, Option(attribute=name, kind=None)), kind=declared)
+            inherited = found.get(name) or Option(attribute=name, kind=option_type)
+            found[name] = replace(inherited, kind=option_type)
             if isinstance(declaration := vars(ancestor).get(name), _Declaration):
-                bounds = declaration.bounds if declared in (int, float) else None
+                bounds = declaration.bounds if option_type in (int, float) else None
                 found[name] = replace(
                     found[name], description=declaration.description, bounds=bounds
                 )

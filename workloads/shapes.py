@@ -31,6 +31,8 @@ Answers: TypeAlias = Mapping[type[Call], Any]
 
 ``Txn`` maps to such a mapping for its steps.
 """
+Shapes: TypeAlias = Mapping[type[Call], Any]
+"""The same after ``shapes_of``, which has turned each type into a ``Shape``."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -103,7 +105,7 @@ def shapes_of(answers: Answers) -> dict[type[Call], Any]:
     }
 
 
-def has_shape(shapes: Answers, call: Call, values: tuple[object, ...]) -> bool:
+def has_shape(shapes: Shapes, call: Call, values: tuple[object, ...]) -> bool:
     """Return whether ``Ok(*values)`` has the shape of ``call``, or no shape is declared for it."""
     if type(call) not in shapes:
         return True
@@ -112,8 +114,10 @@ def has_shape(shapes: Answers, call: Call, values: tuple[object, ...]) -> bool:
         wanted = [
             step_shape for step in call.micro if (step_shape := shape.get(type(step))) is not None
         ]
-    elif shape is None or (shape.may_lack and not values):
+    elif shape is None:
         return not values
+    elif shape.may_lack and not values:
+        return True
     else:
         wanted = [shape]
 
@@ -126,13 +130,13 @@ def has_shape(shapes: Answers, call: Call, values: tuple[object, ...]) -> bool:
 
 
 class SentValue(Enum):
-    """What calls have stored; it tells which lists can be answers if no shape is declared."""
+    """What calls have stored.  It tells whether ``Ok((5,))`` is a list, or a slip for ``Ok(5)``."""
 
     SCALAR = auto()
     """A single value, as the whole content of an object."""
     ELEMENT = auto()
     """A single value, as an element of a collection."""
-    OTHER = auto()
+    LIST_OR_NIL = auto()
     """A list, or ``None`` as an element."""
 
 
@@ -141,7 +145,7 @@ def sent_value_kinds(call: Call) -> Iterator[SentValue]:
     for step in steps_of(call):
         for name, value in fields_of(step).items():
             if isinstance(value, tuple) or (name == "element" and value is None):
-                yield SentValue.OTHER
+                yield SentValue.LIST_OR_NIL
             elif name == "element":
                 yield SentValue.ELEMENT
             elif name in {"value", "replacement", "by", "amount"}:
@@ -149,7 +153,7 @@ def sent_value_kinds(call: Call) -> Iterator[SentValue]:
 
 
 def intended_answer(
-    shapes: Answers, call: Call, outcome: Ok, sent: Container[SentValue]
+    shapes: Shapes, call: Call, outcome: Ok, sent: Container[SentValue]
 ) -> Ok | None:
     """Return ``Ok(5)`` for the frozen ``Ok((5,))`` if a list cannot be the answer to ``call``.
 
@@ -159,24 +163,31 @@ def intended_answer(
     if (unwrapped := unpack_answers(call, outcome)) is None:
         return None
     if type(call) in shapes:
-        fits = is_valid_answer_count(call, 1) and has_shape(shapes, call, outcome.values)
-        return unwrapped if not fits and has_shape(shapes, call, unwrapped.values) else None
+        fits_as_given = is_valid_answer_count(call, 1) and has_shape(shapes, call, outcome.values)
+        is_slip = not fits_as_given and has_shape(shapes, call, unwrapped.values)
+    else:
+        is_slip = not _may_return_list(call, unwrapped.values, sent)
+    return unwrapped if is_slip else None
 
-    # No shape is declared. If the call cannot have exactly one answer, the tuple is a wrapper.
+
+def _may_return_list(call: Call, elements: tuple[object, ...], sent: Container[SentValue]) -> bool:
+    """Return whether a list of these ``elements`` may answer a call without a declared shape."""
     if not is_valid_answer_count(call, 1):
-        return unwrapped
+        return False
+    if elements == UNREPORTED:
+        return True  # It is itself a tuple, so ``Ok(UNREPORTED)`` only looks wrapped.
     # A user's call may return any list, and so may any call once a list has been stored.
-    # ``UNREPORTED`` is itself a tuple, so ``Ok(UNREPORTED)`` only looks wrapped.
-    if not isinstance(call, StockCall) or SentValue.OTHER in sent or unwrapped.values == UNREPORTED:
-        return None
+    if not isinstance(call, StockCall) or SentValue.LIST_OR_NIL in sent:
+        return True
+
     # A read of a collection returns a list, but not one that holds nil or another list.
-    if isinstance(call, Read | Txn) and (SentValue.ELEMENT in sent or SentValue.SCALAR not in sent):
-        first = unwrapped.values[0]
-        return unwrapped if first is None or isinstance(first, tuple) else None
-    return unwrapped
+    may_be_collection = SentValue.ELEMENT in sent or SentValue.SCALAR not in sent
+    if isinstance(call, Read | Txn) and may_be_collection:
+        return elements[0] is not None and not isinstance(elements[0], tuple)
+    return False
 
 
-def describe_shape(shapes: Answers, call: Call) -> str:
+def describe_shape(shapes: Shapes, call: Call) -> str:
     """Return the shape of the answer to ``call`` in one line; "" if none is declared."""
     kind = type(call)
     if kind not in shapes:
@@ -185,7 +196,7 @@ def describe_shape(shapes: Answers, call: Call) -> str:
     return " ".join([whole, *(f"({name.strip()}: {text.strip()})" for name, text in steps)])
 
 
-def describe_shapes(shapes: Answers) -> Iterator[tuple[str, str]]:
+def describe_shapes(shapes: Shapes) -> Iterator[tuple[str, str]]:
     """Yield each call, as "Read(key)", with the shape of its answer; steps are indented."""
     for kind, shape in shapes.items():
         if not isinstance(shape, Mapping):

@@ -27,7 +27,7 @@ from hearsay.workloads.generators.base import (
     Invoke,
 )
 from hearsay.workloads.generators.final_reads import read_all, reads_of
-from hearsay.workloads.generators.key_pool import KeyPool
+from hearsay.workloads.generators.key_pool import KeyPool, allows_early_keys
 from hearsay.workloads.generators.rng import RngState, next_random, rng_state_from
 from hearsay.workloads.keyed import KeyDistribution, choose_index
 from hearsay.workloads.options import option
@@ -95,17 +95,19 @@ class TxnWorkload(IsolationWorkload):
         raise NotImplementedError
 
     @property
-    def abort_percent(self) -> int:
-        """Return the percentage of transactions that end with an append to ``ABORT_KEY``."""
+    def effective_refused_percent(self) -> int:
+        """Return ``refused_percent`` if the subclass supports that option, and else 0."""
         return 0
 
     @property
-    def delete_percent(self) -> int:
-        """Return the percentage of writes that delete their key."""
+    def effective_deletes_percent(self) -> int:
+        """Return the percentage of writes that delete their key; 0 unless a subclass can."""
         return 0
 
     def generator(self, rng: random.Random) -> Generator:
-        pool = KeyPool.of(self.keys_active, self.writes_per_key, TxnWorkload.writes_per_key)
+        count, uses_max = self.keys_active, self.writes_per_key
+        allowed = allows_early_keys(count, uses_max, usual_uses_max=TxnWorkload.writes_per_key)
+        pool = KeyPool.of(count, uses_max, can_set_aside=allowed)
         return TxnCalls(self, pool, rng_state_from(rng))
 
 
@@ -127,20 +129,22 @@ class TxnCalls:
         steps: list[MicroOp] = []
         for _ in range(1 + txn_number % self.workload.micro_max):
             number, rng_state = next_random(rng_state)
-            at = choose_index(self.workload.key_distribution, len(pool.keys), number & _LOW_32_BITS)
+            key_bits, step_bits = number & _LOW_32_BITS, number >> 32
+            at = choose_index(self.workload.key_distribution, len(pool.keys), key_bits)
             key = pool.keys[at].name
-            if (number >> 32) % 100 < self.workload.reads_percent:
+            if step_bits % 100 < self.workload.reads_percent:
                 steps.append(Read(key))
                 continue
-            if (number >> 32) // 100 % 100 < self.workload.delete_percent:
+            if step_bits // 100 % 100 < self.workload.effective_deletes_percent:
                 _read_first(steps, key)  # That shows whether the delete has anything to do.
                 steps.append(Write(key, None))
             else:
                 steps.append(self.workload.write(key, pool.keys[at].unique_value))
-            pool = pool.after_use(at, keeps_key=context.keeps_keys)
+            pool = pool.after_use(at, keeps_key=context.is_testing_recovery)
 
-        if (txn_number >> 32) % 100 < self.workload.abort_percent:
-            steps.append(Append(ABORT_KEY, txn_number >> 1))  # Stores hold signed 64-bit integers.
+        if (txn_number >> 32) % 100 < self.workload.effective_refused_percent:
+            # Any unique element will do, and 63 bits fit into a store's signed integers.
+            steps.append(Append(ABORT_KEY, txn_number >> 1))
         after = TxnCalls(self.workload, pool, rng_state)
         return Invoke(context.free[0], Txn(STORE, tuple(steps))), after
 
@@ -158,6 +162,9 @@ def after_writes(pool: KeyPool, completion: Completion) -> KeyPool:
 
 def _read_first(steps: list[MicroOp], key: str) -> None:
     """Insert a read of ``key``, unless the first of ``steps`` on that key already is one."""
-    first = next((at for at, step in enumerate(steps) if step.key == key), len(steps))
-    if Read(key) not in steps[first : first + 1]:
-        steps.insert(first, Read(key))
+    for at, step in enumerate(steps):
+        if step.key == key:
+            if step != Read(key):
+                steps.insert(at, Read(key))
+            return
+    steps.append(Read(key))

@@ -525,7 +525,7 @@ def _reject_wrapped_values(history: History, spec: CheckSpec) -> None:
         else:
             sent = {kind for op in senders for kind in sent_value_kinds(op.call)}
         if has_other_lists:
-            sent.add(SentValue.OTHER)
+            sent.add(SentValue.LIST_OR_NIL)
 
         for op in history.ops:
             if isinstance(op.outcome, Ok) and len(values := op.outcome.values) == 1:

@@ -18,7 +18,7 @@ from dataclasses import dataclass
 from itertools import islice
 from typing import Final, Protocol, TypeAlias, assert_never
 
-from msgspec import Struct
+from msgspec import Struct, structs
 
 from hearsay.base.units import Nanos
 from hearsay.histories.calls.call import Call, Outcome
@@ -26,7 +26,7 @@ from hearsay.histories.op import FOREVER, ProcessId
 from hearsay.workloads.generators.rng import RngState, next_random
 
 BACKLOG_INTERVALS_MAX: Final = 10
-"""After a stall, ``Stagger`` makes up for at most this many of the calls that it has missed."""
+"""After a stall, ``Stagger`` makes up for at most this many missed calls; a guess."""
 
 
 class Context(Struct, frozen=True):
@@ -38,13 +38,15 @@ class Context(Struct, frozen=True):
 
     Attributes:
         free: The processes without a call in flight, longest idle first.
-        first_node: The node to which worker 0 talks.  If there are fewer workers than nodes, they
-            move on during the final calls.
-        keeps_keys: True while the run tests whether the keys in use are served again after
-            healing.  They should not be replaced by new ones then.
-        protected_keys: The keys that should be left alone until then, since they may show a loss.
+        first_node: The node to which worker 0 talks; usually 0.  With 2 workers and 5 nodes, the
+            final calls are made three times, from n0, n2 and n4 on, so that every node is asked.
+        is_testing_recovery: True after healing, while the run tests whether the keys in use are
+            served again.  No new keys should take their place then.
+        protected_keys: Keys that were written shortly before a fault.  Writing them again before
+            the test of recovery could hide a loss.
         has_fault: True while a fault is in force.
-        fault_steps: A count that grows both just before and just after a fault is injected.
+        fault_steps: Changes whenever the injection of a fault begins or has finished.  Compare it
+            with its earlier value to notice a new fault.
         repeats_reads: True if the final reads are made once more, because they were incomplete.
     """
 
@@ -53,11 +55,15 @@ class Context(Struct, frozen=True):
     concurrency: int
     nodes: int = 1
     first_node: int = 0
-    keeps_keys: bool = False
+    is_testing_recovery: bool = False
     protected_keys: tuple[str, ...] = ()
     has_fault: bool = False
     fault_steps: int = 0
     repeats_reads: bool = False
+
+    def for_part(self, free: tuple[ProcessId, ...], concurrency: int) -> Context:
+        """Return the context of a generator that gets only some workers, under new numbers."""
+        return structs.replace(self, free=free, concurrency=concurrency, nodes=1, first_node=0)
 
 
 class Invoke(Struct, frozen=True):
@@ -234,8 +240,8 @@ class Stagger(Struct, frozen=True):
 
         # One call in ``burst`` ends its group, and is followed by a gap.
         number, rng_state = next_random(self.rng_state)
-        number, is_within_burst = divmod(number, self.burst)
-        gap = 0 if is_within_burst else number % (2 * self.interval * self.burst)
+        ends_burst = number % self.burst == 0
+        gap = number // self.burst % (2 * self.interval * self.burst) if ends_burst else 0
         backlog_start = context.now - BACKLOG_INTERVALS_MAX * self.interval
         due = Nanos(max(due, backlog_start) + gap)
         return decision, Stagger(self.interval, rng_state, inner, due, self.burst)
@@ -299,7 +305,7 @@ class EachWorker:
             copy = copies[worker]
             if copy is None:
                 continue
-            decision, after = copy.next(Context(context.now, (process,), concurrency=1))
+            decision, after = copy.next(context.for_part((process,), concurrency=1))
             copies[worker] = after
             match decision:
                 case Invoke():

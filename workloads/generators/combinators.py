@@ -12,6 +12,8 @@ from dataclasses import dataclass, replace
 from itertools import pairwise
 from typing import Final, assert_never
 
+from msgspec import Struct, structs
+
 from hearsay.base.units import Nanos
 from hearsay.histories.calls.call import Call, Indeterminate, Ok
 from hearsay.histories.op import FOREVER, ProcessId
@@ -27,7 +29,7 @@ from hearsay.workloads.generators.base import (
 )
 
 _LATEST_READS_MAX: Final = 32
-"""``Cautious`` remembers this many reads, to notice one that recurs."""
+"""``Cautious`` remembers this many reads, to notice one that recurs; a guess."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -103,47 +105,60 @@ class Cautious:
     write, the worker reads instead, and the write waits for another worker.
 
     Attributes:
-        read: The read to make instead.  It is one that ``inner`` itself has repeated, because a
-            checker may rely on the others being unique.
-        latest: The latest answered reads.
+        substitute: The read to make instead, once there is one.  ``inner`` has made it twice, so no
+            checker can rely on its being unique.
+        latest_reads: The latest answered reads.
         unanswered: The workers whose last call had an unknown outcome.
-        repeating: The processes that are making ``read``; ``inner`` does not know of these calls.
+        substituting: The processes that are making that read, of which ``inner`` knows nothing.
     """
 
     inner: Generator
-    read: Call | None = None
-    latest: tuple[Call, ...] = ()
+    substitute: Call | None = None
+    latest_reads: tuple[Call, ...] = ()
     unanswered: frozenset[int] = frozenset()
-    repeating: frozenset[ProcessId] = frozenset()
+    substituting: frozenset[ProcessId] = frozenset()
     workers: int = 1
 
     def next(self, context: Context) -> tuple[Decision, Generator]:
         decision, inner = self.inner.next(context)
         if (
             isinstance(decision, Invoke)
-            and not context.keeps_keys  # The test of recovery needs writes, even if all reads hang.
-            and decision.process % self.workers in self.unanswered
-            and not decision.call.read_only
-            and self.read is not None
+            and self.substitute is not None
+            and self._is_risky(decision, context)
         ):
             # The successor ``inner`` is dropped, so the old one offers the same write again.
-            after = replace(self, repeating=self.repeating | {decision.process})
-            return Invoke(decision.process, self.read), after
+            after = replace(self, substituting=self.substituting | {decision.process})
+            return Invoke(decision.process, self.substitute), after
         return decision, replace(self, inner=inner, workers=context.concurrency)
 
     def update(self, completion: Completion) -> Generator:
-        process, call, kind = completion.process, completion.call, type(completion.outcome)
-        inner = self.inner if process in self.repeating else self.inner.update(completion)
+        process, call, outcome = completion.process, completion.call, completion.outcome
+        inner = self.inner if process in self.substituting else self.inner.update(completion)
 
-        read, latest = self.read, self.latest
-        if call.read_only and kind is Ok:
-            if call in latest:
-                read = call
-            latest = (*latest[1 - _LATEST_READS_MAX :], call)
+        substitute, latest_reads = self.substitute, self.latest_reads
+        if call.read_only and type(outcome) is Ok:
+            if call in latest_reads:
+                substitute = call
+            latest_reads = (*latest_reads, call)[-_LATEST_READS_MAX:]
 
-        worker = {process % self.workers}
-        unanswered = self.unanswered | worker if kind is Indeterminate else self.unanswered - worker
-        return Cautious(inner, read, latest, unanswered, self.repeating - {process}, self.workers)
+        worker = process % self.workers
+        if type(outcome) is Indeterminate:
+            unanswered = self.unanswered | {worker}
+        else:
+            unanswered = self.unanswered - {worker}
+        return Cautious(
+            inner=inner,
+            substitute=substitute,
+            latest_reads=latest_reads,
+            unanswered=unanswered,
+            substituting=self.substituting - {process},
+            workers=self.workers,
+        )
+
+    def _is_risky(self, invoke: Invoke, context: Context) -> bool:
+        if context.is_testing_recovery:
+            return False  # That test needs writes, even if all reads hang.
+        return not invoke.call.read_only and invoke.process % self.workers in self.unanswered
 
 
 @dataclass(frozen=True, slots=True)
@@ -157,24 +172,20 @@ class Reserve:
     parts: tuple[tuple[int, Generator], ...]
     rest: Generator
     workers: int | None = None
+    """The concurrency of the run; ``None`` before the first ``next``."""
 
     def next(self, context: Context) -> tuple[Decision, Generator]:
-        ranges = self._ranges(context.concurrency)
         inners = [inner for _, inner in self.parts] + [self.rest]
         until, is_pending = FOREVER, False
-        for at, (first, count) in enumerate(ranges):
-            free = tuple(
-                _to_local_process(process, context.concurrency, first, count)
-                for process in context.free
-                if first <= process % context.concurrency < first + count
-            )
-            if count == 0:
+        for at, share in enumerate(self._shares(context.concurrency)):
+            if share.count == 0:
                 continue
-            decision, inners[at] = inners[at].next(Context(context.now, free, count))
+            free = tuple(share.to_local(process) for process in context.free if share.has(process))
+            decision, inners[at] = inners[at].next(context.for_part(free, share.count))
             match decision:
                 case Invoke(process=process, call=call):
-                    global_process = _to_global_process(process, context.concurrency, first, count)
-                    return Invoke(global_process, call), self._with(inners, context.concurrency)
+                    after = self._with(inners, context.concurrency)
+                    return Invoke(share.to_global(process), call), after
                 case Pending(until=time):
                     until = min(until, time)
                     is_pending = True
@@ -187,44 +198,47 @@ class Reserve:
         return (Pending(until) if is_pending else EXHAUSTED), after
 
     def update(self, completion: Completion) -> Generator:
-        if self.workers is None:  # It is mixed with another generator, which made this call.
+        if self.workers is None:  # We have made no call yet, so this one is another generator's.
             return self
         inners = [inner for _, inner in self.parts] + [self.rest]
-        for at, (first, count) in enumerate(self._ranges(self.workers)):
-            if first <= completion.process % self.workers < first + count:
-                process = _to_local_process(completion.process, self.workers, first, count)
-                inners[at] = inners[at].update(
-                    Completion(completion.time, process, completion.call, completion.outcome)
-                )
+        for at, share in enumerate(self._shares(self.workers)):
+            if share.has(completion.process):
+                local = structs.replace(completion, process=share.to_local(completion.process))
+                inners[at] = inners[at].update(local)
         return self._with(inners, self.workers)
 
-    def _ranges(self, workers: int) -> list[tuple[int, int]]:
-        """Return (first worker, number of workers) for each of ``parts``, and then for ``rest``."""
+    def _shares(self, workers: int) -> list[_Share]:
+        """Return the share of each of ``parts``, and then that of ``rest``."""
         bounds = [0]
         for count, _ in self.parts:
             bounds.append(bounds[-1] + count)
         assert bounds[-1] <= workers, f"{bounds[-1]} workers are reserved, but there are {workers}"
         bounds.append(workers)
-        return [(first, last - first) for first, last in pairwise(bounds)]
+        return [_Share(first, end - first, workers) for first, end in pairwise(bounds)]
 
     def _with(self, inners: list[Generator], workers: int) -> Reserve:
         counts = [count for count, _ in self.parts]
         return Reserve(tuple(zip(counts, inners, strict=False)), inners[-1], workers)
 
 
-def _to_local_process(process: ProcessId, workers: int, first: int, count: int) -> ProcessId:
-    """Convert a process ID of the whole run to the ID that one part of a ``Reserve`` sees.
+class _Share(Struct, frozen=True):
+    """The workers of one part of a ``Reserve``: ``count`` of all ``workers``, from ``first`` on.
 
-    That part has ``count`` of the run's workers, from worker ``first`` on, and numbers them from 0.
-
-    Suppose that it has the workers 3 and 4 of 5. Then the processes 3, 4, 8 and 9 become 0, 1, 2
-    and 3.
+    The part numbers them from 0.  If it has the workers 3 and 4 of 5, it sees the processes 3, 4, 8
+    and 9 as 0, 1, 2 and 3.
     """
-    generation, worker = divmod(process, workers)
-    return ProcessId(generation * count + worker - first)
 
+    first: int
+    count: int
+    workers: int
 
-def _to_global_process(process: ProcessId, workers: int, first: int, count: int) -> ProcessId:
-    """Convert a process ID within one part of a ``Reserve`` back to its ID in the whole run."""
-    generation, worker = divmod(process, count)
-    return ProcessId(generation * workers + worker + first)
+    def has(self, process: ProcessId) -> bool:
+        return self.first <= process % self.workers < self.first + self.count
+
+    def to_local(self, process: ProcessId) -> ProcessId:
+        generation, worker = divmod(process, self.workers)
+        return ProcessId(generation * self.count + worker - self.first)
+
+    def to_global(self, process: ProcessId) -> ProcessId:
+        generation, worker = divmod(process, self.count)
+        return ProcessId(generation * self.workers + worker + self.first)

@@ -16,13 +16,15 @@ from hearsay.workloads.generators.base import (
     Generator,
     Invoke,
 )
+from hearsay.workloads.generators.final_reads import last_offset
 from hearsay.workloads.generators.rng import RngState, next_random
 from hearsay.workloads.keyed import KeyedCalls
 
 POLLS_PER_ASSIGNMENT: Final = 8
-"""The average number of polls after which a consumer is assigned other logs."""
+"""The average number of polls after which a consumer is assigned other logs; a guess."""
 
 LOGS_ASSIGNED_MAX: Final = 4
+"""A consumer gets at most this many logs at a time; a guess."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -56,8 +58,9 @@ class Consumers:
             case _, Indeterminate():
                 # The process never calls again, and its successor begins at offset 0.
                 offsets.pop(process, None)
-            # A poll answers (offset, element, offset, element ...); ``last`` is its last offset.
-            case Txn(key=key, micro=(Poll(),)), Ok(values=((*_, int() as last, _),)):
+            case Txn(key=key, micro=(Poll(),)), Ok(values=(messages,)) if (
+                last := last_offset(messages)
+            ) is not None:
                 in_use = {log.name for log in inner.pool.keys}
                 known = {**offsets.get(process, {}), key: last + 1}
                 offsets[process] = {log: at for log, at in known.items() if log in in_use}
@@ -75,22 +78,27 @@ class _Consumer:
     uncommitted: tuple[Commit, ...] = ()
 
     def after(self, call: Txn, answers: tuple[object, ...]) -> _Consumer:
-        """Return this consumer after an answered call; to list offsets assigns it those logs."""
+        """Return this consumer after an answered call."""
+        if isinstance(call.micro[0], ListCommitted):
+            return self._after_assignment(call, answers)
+
         positions = dict(self.positions)
         commits = []
         for step, answer in zip(call.micro, answers, strict=False):
-            match step, answer:
-                case ListCommitted(key=log), _:
-                    # The committed message is polled again: some systems list the offset after it.
-                    positions.setdefault(log, max(answer, 0) if isinstance(answer, int) else 0)
-                case Poll(key=log), (*_, int() as last, _):  # The last offset and its element.
-                    positions[log] = last + 1
-                    commits.append(Commit(log, last))
-                case _:
-                    pass
-        if isinstance(call.micro[0], ListCommitted):  # Forget the logs that are no longer assigned.
-            positions = {step.key: positions[step.key] for step in call.micro}
+            if isinstance(step, Poll) and (last := last_offset(answer)) is not None:
+                positions[step.key] = last + 1
+                commits.append(Commit(step.key, last))
         return _Consumer(self.process, positions, tuple(commits))
+
+    def _after_assignment(self, call: Txn, committed: tuple[object, ...]) -> _Consumer:
+        """Keep the position in each log that it had, and begin the others at their commits."""
+        positions = {}
+        for step, offset in zip(call.micro, committed, strict=True):
+            # Resume at the committed offset and not after it.  Some systems list the next offset to
+            # read, and we would skip a message.
+            start = max(offset, 0) if isinstance(offset, int) else 0
+            positions[step.key] = self.positions.get(step.key, start)
+        return _Consumer(self.process, positions)
 
 
 @dataclass(frozen=True, slots=True)
@@ -158,11 +166,12 @@ class CommittingConsumers:
         has_log_in_use = not consumer.positions.keys().isdisjoint(in_use)
         # A new assignment comes once in ``POLLS_PER_ASSIGNMENT`` times, and whenever the pool has
         # replaced all logs of this consumer.
-        if turn != 0 and has_log_in_use:
+        is_reassigned = turn == 0 or not has_log_in_use
+        if not is_reassigned:
             return Txn("", tuple(Poll(*position) for position in consumer.positions.items()))
 
-        assigned = {log: None}
+        assigned = [log]
         for _ in range(LOGS_ASSIGNED_MAX - 1):
             number, at = divmod(number, len(in_use))
-            assigned[in_use[at]] = None
-        return Txn("", tuple(map(ListCommitted, assigned)))
+            assigned.append(in_use[at])
+        return Txn("", tuple(map(ListCommitted, dict.fromkeys(assigned))))

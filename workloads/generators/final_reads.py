@@ -34,6 +34,7 @@ from hearsay.workloads.generators.base import (
 from hearsay.workloads.generators.combinators import Delay, Reserve, UntilOk
 from hearsay.workloads.generators.rng import RngState, next_random
 
+# These numbers are guesses.
 RECENT_KEYS: Final = 10
 """The number of most recently used keys that every worker reads, not just one at each node."""
 
@@ -50,10 +51,12 @@ RETRY_DELAY: Final = Nanos(500_000_000)
 ROUNDS_MAX: Final = 20
 """The most rounds of reads. Lagging nodes thus get ten seconds to catch up, as in Maelstrom."""
 
+# A poll or a dequeue may be empty by chance.  So once the final reads are repeated, they go on
+# until one of these two limits is reached.
 EMPTY_POLLS_MAX: Final = 10
-EMPTY_POLLS_NS: Final = 200_000_000
-"""A poll or a dequeue may be empty by chance.  So once the final reads are repeated, they go on
-until each worker has had this many empty answers in a row, or nothing has come for this long."""
+"""The number of empty answers in a row, for each worker."""
+EMPTY_STREAK_MAX_NS: Final = 200_000_000
+"""The time from the first of these empty answers to the last."""
 
 TRIES_MAX: Final = 3
 """The most times that a single final call is made until it is answered."""
@@ -68,23 +71,21 @@ def reads_of(calls: Sequence[Call]) -> tuple[Call, ...]:
     k0 for k0.0 and k0.1, get one read of the whole group.  Otherwise, keys are read together if one
     transaction was the last to write them.
     """
-    reads: dict[Hashable, Call] = {}
+    reads: dict[Hashable, Call] = {}  # By what is read, so that each is there only once.
     groups: dict[str, set[str]] = {}
-    covered = {ABORT_KEY}  # The keys that need no further read.
+    covered = {ABORT_KEY}  # The keys that need no further read; this one is never stored.
     for call in reversed(calls):
         if type(call) is not Txn:
             if isinstance(call, StockCall):
                 reads[call.key] = Read(call.key)
         elif scans := [step for step in call.micro if type(step) is Scan]:
             reads |= {scan: Txn(call.key, (scan,)) for scan in scans}
-        elif call.key:
-            groups.setdefault(call.key, set()).update(step.key for step in call.micro)
-            reads[call.key] = Txn(call.key, tuple(map(Read, sorted(groups[call.key]))))
-        else:
-            written = {step.key for step in call.micro if type(step) is not Read} - covered
-            if written:
-                covered |= written
-                reads[call] = Txn(call.key, tuple(map(Read, sorted(written))))
+        elif group := call.key:
+            groups.setdefault(group, set()).update(step.key for step in call.micro)
+            reads[group] = Txn(group, tuple(map(Read, sorted(groups[group]))))
+        elif written := {step.key for step in call.micro if type(step) is not Read} - covered:
+            covered |= written
+            reads[call] = Txn(call.key, tuple(map(Read, sorted(written))))
     return tuple(reads.values())
 
 
@@ -107,12 +108,18 @@ def read_once(reads: Iterable[Call]) -> Generator:
 
 
 def may_be_chance(empty_answers: Sequence[Nanos], workers: int = 1) -> bool:
-    """Return whether empty answers in a row, given by their times, are too few to stop reading.
-
-    With ``workers`` 0 they never are, so the first empty answer ends the reading.
-    """
-    is_brief = empty_answers[-1] - empty_answers[0] < EMPTY_POLLS_NS
+    """Return whether empty answers in a row, given by their times, are too few to stop reading."""
+    is_brief = empty_answers[-1] - empty_answers[0] < EMPTY_STREAK_MAX_NS
     return is_brief and len(empty_answers) < workers * EMPTY_POLLS_MAX
+
+
+def last_offset(messages: object) -> int | None:
+    """Return the last offset that a poll got: 7 for (6, "a", 7, "b"); ``None`` if it is empty."""
+    match messages:
+        case (*_, int() as offset, _):
+            return offset
+        case _:
+            return None
 
 
 def sample_order(latest_first: Iterable[Item]) -> tuple[Item, ...]:
@@ -131,12 +138,15 @@ def sample_order(latest_first: Iterable[Item]) -> tuple[Item, ...]:
 
 @dataclass(frozen=True, slots=True)
 class _AtEachNode:
-    """Runs a copy of ``original`` on one worker of each node that has not had one yet."""
+    """Runs a copy of ``original`` on one worker of each node."""
 
     original: Generator
 
     def next(self, context: Context) -> tuple[Decision, Generator]:
-        workers = min(context.concurrency, context.nodes - context.first_node)
+        # With fewer workers than nodes, the driver runs this again with a higher ``first_node``.
+        # The last pass must not wrap around to the nodes that were read already.
+        nodes_left = context.nodes - context.first_node
+        workers = min(context.concurrency, nodes_left)
         # The ``Reserve`` is the successor, so ``_AtEachNode`` itself is asked only once.
         return Reserve(((workers, EachWorker(self.original)),), Calls(())).next(context)
 
@@ -171,24 +181,30 @@ class _Reader:
         if not isinstance(outcome, Ok):
             return self._after_failure(completion.time)
 
-        # The order within a collection is not compared: a set has none.
-        observed: Hashable = tuple(
-            frozenset(value) if isinstance(value, tuple) else value for value in outcome.values
-        )
-        match completion.call, outcome.values:
-            case Txn(key, (Poll(log, int() as start),)), ((*_, int() as last, _),) if last >= start:
-                # The poll has delivered messages, so go on after the last one.
-                next_poll = Txn(key, (Poll(log, last + 1),))
-                return _Reader(self.todo, self.due, next_poll, answers=self.answers)
-            case Txn(micro=(Poll(start=end),)), _:
+        match completion.call:
+            case Txn(key, (Poll(log, start),)):
+                last = last_offset(outcome.values[0]) if outcome.values else None
+                if last is not None and start is not None and last >= start:
+                    # The poll has delivered messages, so go on after the last one.
+                    next_poll = Txn(key, (Poll(log, last + 1),))
+                    return _Reader(self.todo, self.due, next_poll, answers=self.answers)
+
+                empty_polls = (*self.empty_polls, completion.time)
+                if is_repeated and may_be_chance(empty_polls):
+                    return replace(self, is_waiting=False, empty_polls=empty_polls)
                 # An empty poll shows where the log ends, which is what the nodes must agree on.
-                observed = end
-                empty = (*self.empty_polls, completion.time)
-                if is_repeated and may_be_chance(empty):
-                    return replace(self, is_waiting=False, empty_polls=empty)
+                return self._finish_current(observed=start)
             case _:
-                pass
-        return _Reader(self.todo[1:], self.due, answers=(*self.answers, (self.todo[0], observed)))
+                # The order within a collection is not compared: a set has none.
+                unordered = (
+                    frozenset(value) if isinstance(value, tuple) else value
+                    for value in outcome.values
+                )
+                return self._finish_current(observed=tuple(unordered))
+
+    def _finish_current(self, observed: Hashable) -> _Reader:
+        answers = (*self.answers, (self.todo[0], observed))
+        return _Reader(self.todo[1:], self.due, answers=answers)
 
     def _after_failure(self, now: Nanos) -> _Reader:
         failures = self.failures + 1
@@ -226,7 +242,7 @@ class _Round:
             return replace(self, readers=readers, is_repeated=context.repeats_reads).next(context)
         if self._is_over(context.nodes):
             due = Nanos(context.now + RETRY_DELAY)
-            return _Round(self._reads_to_repeat(), number=self.number + 1, due=due).next(context)
+            return _Round(self._disputed_reads(), number=self.number + 1, due=due).next(context)
 
         until = FOREVER
         for process in context.free:
@@ -283,7 +299,7 @@ class _Round:
             readers.append(_Reader(share, self.due))
         return tuple(readers)
 
-    def _reads_to_repeat(self) -> tuple[Call, ...]:
+    def _disputed_reads(self) -> tuple[Call, ...]:
         """Return the reads of the next round: those that got different answers in this one."""
         if self.number == ROUNDS_MAX:
             return ()

@@ -6,7 +6,7 @@ indeterminate calls, however long the run.  Failed calls do not count, since the
 
 from __future__ import annotations
 
-from msgspec import Struct, structs
+from msgspec import UNSET, Struct, UnsetType, structs
 
 from hearsay.histories.calls.call import Scalar
 from hearsay.workloads.generators.base import Context
@@ -52,25 +52,14 @@ class KeyPool(Struct, frozen=True):
     set_aside: tuple[KeyState, ...] = ()
 
     @classmethod
-    def of(cls, count: int, uses_max: int, usual_uses_max: int) -> KeyPool:
-        """Return a pool of ``count`` keys, each of which is replaced after ``uses_max`` uses.
-
-        ``usual_uses_max`` is the workload's default for that. If ``uses_max`` is higher, no key is
-        ever set aside.
-        """
-        # A user who asks for a single key, or for keys that last longer than usual, may have a
-        # system that supports no other keys. So the pool must not bring in new ones early.
-        can_set_aside = count > 1 and uses_max <= usual_uses_max
+    def of(cls, count: int, uses_max: int, *, can_set_aside: bool) -> KeyPool:
+        """Return a pool of ``count`` keys, each of which is replaced after ``uses_max`` uses."""
         keys = tuple(KeyState(f"k{number}") for number in range(count))
         return cls(keys, next_number=count, uses_max=uses_max, can_set_aside=can_set_aside)
 
     def adapted_to(self, context: Context) -> KeyPool:
-        """Set aside the keys that must be left alone, or take them back to test the recovery.
-
-        The former are ``context.protected_keys``. ``context.keeps_keys`` is true after healing,
-        while the run tests whether the keys in use are served again.
-        """
-        if context.keeps_keys:
+        """Set the protected keys aside; or take them back, once the run tests the recovery."""
+        if context.is_testing_recovery:
             return structs.replace(self, keys=self.keys + self.set_aside, set_aside=())
         if not self.can_set_aside:
             return self
@@ -79,9 +68,9 @@ class KeyPool(Struct, frozen=True):
         protected = context.protected_keys
         for at, key in enumerate(self.keys):
             if key.name in protected:
-                others = (other for other in pool.set_aside if other.name in protected)
+                still_protected = (other for other in pool.set_aside if other.name in protected)
                 # Completions do not reach a key that is set aside, so its count must start over.
-                set_aside = (*others, structs.replace(key, in_flight=0))
+                set_aside = (*still_protected, structs.replace(key, in_flight=0))
                 pool = structs.replace(pool.with_new_key(at), set_aside=set_aside)
         return pool
 
@@ -93,11 +82,13 @@ class KeyPool(Struct, frozen=True):
         used = structs.replace(key, calls=key.calls + 1, in_flight=key.in_flight + 1)
         return structs.replace(self, keys=self._keys_with(at, used))
 
-    def after_completion(self, name: str, *observed: Scalar, has_failed: bool) -> KeyPool:
+    def after_completion(
+        self, name: str, observed: Scalar | UnsetType = UNSET, *, has_failed: bool
+    ) -> KeyPool:
         """Record the end of a use of the key ``name``, and the value that it showed, if any."""
         for at, key in enumerate(self.keys):
             if key.name == name:
-                seen = observed[0] if observed else key.observed
+                seen = key.observed if observed is UNSET else observed
                 failed = key.failed + 1 if has_failed else key.failed
                 after = KeyState(name, key.calls, key.in_flight - 1, seen, failed)
                 return structs.replace(self, keys=self._keys_with(at, after))
@@ -109,3 +100,12 @@ class KeyPool(Struct, frozen=True):
 
     def _keys_with(self, at: int, key: KeyState) -> tuple[KeyState, ...]:
         return (*self.keys[:at], key, *self.keys[at + 1 :])
+
+
+def allows_early_keys(count: int, uses_max: int, *, usual_uses_max: int) -> bool:
+    """Return whether a pool with these options may bring in new keys ahead of time.
+
+    A user who asks for a single key, or for keys that last longer than usual, may have a system
+    that supports no other keys.
+    """
+    return count > 1 and uses_max <= usual_uses_max

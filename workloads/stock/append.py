@@ -35,7 +35,7 @@ class ListAppend(TxnWorkload):
         return (TransactionChecker("append"), *self.sanity_checkers)
 
     @property
-    def abort_percent(self) -> int:
+    def effective_refused_percent(self) -> int:
         return self.refused_percent
 
     def write(self, key: str, value: int) -> MicroOp:

@@ -46,12 +46,12 @@ class CasRegisterWorkload(Register):
                 return Write(name, value)
             case CompareAndSet(key=name, expected=seen):
                 # Half of these expect the value seen last; otherwise hardly any would succeed.
-                guess = self.value_min + rest // self.values % self.values
-                guesses = rest // self.values**2 % 2 == 1
-                if guesses or (seen is None and self.expected == "present"):
-                    return CompareAndSet(name, guess, value)
+                coin, guess_index = divmod(rest // self.values, self.values)
+                must_not_expect_absent = seen is None and self.expected == "present"
+                if coin % 2 == 1 or must_not_expect_absent:
+                    return CompareAndSet(name, self.value_min + guess_index, value)
                 return CompareAndSet(name, seen, value)
-            case call:
+            case call:  # A read, or a write that deletes.
                 return call
 
 

@@ -32,7 +32,7 @@ class Causal(MixedWorkload):
 
     keys_active, ops_per_key, reads_percent = 3, 100, 60
 
-    def update(self, key: KeyState, number: int) -> Call:
+    def write_call(self, key: KeyState, number: int) -> Call:
         del number
         return Write(key.name, key.unique_value)
 

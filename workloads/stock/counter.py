@@ -51,7 +51,7 @@ class CounterWorkload(ConvergentWorkload):
     def checkers(self) -> Sequence[Checker]:
         return (CounterChecker(),) if self.is_eventual else ()
 
-    def update(self, key: KeyState, number: int) -> Call:
+    def write_call(self, key: KeyState, number: int) -> Call:
         # ``number`` is random, and each choice uses other digits of it.
         is_negative = number // 100 % 100 < self.decrements_percent
         step = number % 5

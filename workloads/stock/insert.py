@@ -38,7 +38,7 @@ class Insert(KeyedWorkload):
     answers = {Txn: {Read: ELEMENTS, Append: None}}
     codec = LIST_TXNS
 
-    can_keep_keys = False
+    keys_wear_out = True
     keys_active, ops_per_key = 3, 4
 
     def call(self, key: KeyState, process: ProcessId, number: int) -> Call:

@@ -31,7 +31,7 @@ class ListWorkload(MixedWorkload):
 
     ops_per_key = 100
 
-    def update(self, key: KeyState, number: int) -> Call:
+    def write_call(self, key: KeyState, number: int) -> Call:
         del number
         return Append(key.name, key.unique_value)
 

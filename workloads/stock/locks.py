@@ -57,6 +57,8 @@ TOKEN: Final = Shape(
 
 FRESH_KEY: Final = 1_000_000
 """Locks that are used only once are numbered from here on, far from those of the key pool."""
+
+# These two numbers are guesses.
 CHALLENGES: Final = 3
 """A keeper's lock is released once others have tried to take it this often outside of faults."""
 CHALLENGE_INTERVAL: Final = 5
@@ -66,12 +68,16 @@ CHALLENGE_INTERVAL: Final = 5
 class PendingRelease(NamedTuple):
     """A pending ``release`` of a lock, which the owner's worker makes at time ``at`` or later.
 
-    Before that, others must have tried to take the lock ``challenges`` more times.
+    Before that, others must have tried to take the lock ``challenges_left`` more times.
     """
 
     at: Nanos
     release: Release
-    challenges: int = 0
+    challenges_left: int = 0
+
+    @property
+    def is_kept(self) -> bool:
+        return self.challenges_left > 0
 
 
 @dataclass(frozen=True, slots=True)
@@ -84,47 +90,44 @@ class LockCalls:
     ``CHALLENGES`` times.  Tries during a fault do not count, so the lock outlasts the fault, and a
     system that has forgotten it is caught giving it to a second holder.
 
-    No lock is kept while ``Context.keeps_keys`` is true, that is, while the run tests whether the
-    healed system has recovered.
+    No lock is kept while the run tests whether the healed system has recovered.
     """
 
     acquire: Generator
     hold: Nanos
     keepers_percent: int
     releases: tuple[PendingRelease, ...] = ()
-    calls: int = 0
-    """The number of acquisitions so far; it numbers the new locks, and spaces the challenges."""
+    acquisition_count: int = 0
+    """It numbers the new locks, and spaces the challenges."""
     workers: int = 1
-    is_served: bool = False
-    """Whether the latest acquisition succeeded; a system that is down refuses a kept lock, too."""
+    has_just_acquired: bool = False
+    """Challenges wait for a successful acquisition: a system that is down refuses any lock."""
     has_fault: bool = False
 
     def next(self, context: Context) -> tuple[Decision, Generator]:
-        # Releases come first. A worker that holds a lock makes no other call.
+        # Releases come first.
         free = {process % context.concurrency: process for process in context.free}
         for pending in self.releases:
+            # A worker that holds a lock makes no other call, so it is no longer among the free.
             process = free.pop(_owner(pending.release) % context.concurrency, None)
-            is_kept = pending.challenges > 0 and not context.keeps_keys
-            if process is not None and pending.at <= context.now and not is_kept:
+            must_wait = pending.is_kept and not context.is_testing_recovery
+            if process is not None and pending.at <= context.now and not must_wait:
                 rest = tuple(other for other in self.releases if other is not pending)
                 return Invoke(process, pending.release), replace(self, releases=rest)
 
         idle = tuple(free.values())
         after = replace(
-            self, calls=self.calls + 1, workers=context.concurrency, has_fault=context.has_fault
+            self,
+            acquisition_count=self.acquisition_count + 1,
+            workers=context.concurrency,
+            has_fault=context.has_fault,
         )
-        # A keeper takes a new lock. So does the test of recovery, since an old lock whose release
+        # A keeper takes a new lock.  So does the test of recovery, since an old lock whose release
         # was lost is refused for good reason.
-        if idle and (context.keeps_keys or after.is_keeper(idle[0])):
-            return Invoke(idle[0], Acquire(f"k{FRESH_KEY + self.calls}", idle[0])), after
-
-        # Now and then, try to take a lock that is kept.
-        kept = [pending.release.key for pending in self.releases if pending.challenges > 0]
-        turn, rest_of_turn = divmod(self.calls, CHALLENGE_INTERVAL)
-        if idle and kept and self.is_served and rest_of_turn == 0:
-            # During a fault, the kept locks are tried in turn, because a lease that runs out during
-            # a pause may be renewed as soon as the pause ends. Otherwise the oldest is tried.
-            key = kept[turn % len(kept) if context.has_fault else 0]
+        if idle and (context.is_testing_recovery or after.is_keeper(idle[0])):
+            fresh_key = f"k{FRESH_KEY + self.acquisition_count}"
+            return Invoke(idle[0], Acquire(fresh_key, idle[0])), after
+        if idle and (key := self._lock_to_challenge(context)) is not None:
             return Invoke(idle[0], Acquire(key, idle[0])), after
 
         decision, acquire = self.acquire.next(structs.replace(context, free=idle))
@@ -144,7 +147,7 @@ class LockCalls:
         if not self.has_fault:  # The acquisition counts as a challenge of that lock's holder.
             for at, pending in enumerate(releases):
                 if pending.release.key == call.key:
-                    releases[at] = pending._replace(challenges=pending.challenges - 1)
+                    releases[at] = pending._replace(challenges_left=pending.challenges_left - 1)
 
         release = Release(call.key, completion.process)
         if isinstance(outcome, Ok):
@@ -153,11 +156,28 @@ class LockCalls:
         elif isinstance(outcome, Indeterminate):
             # The lock may have been acquired, so it must be released.
             releases.append(PendingRelease(now, release))
-        acquire, is_served = self.acquire.update(completion), isinstance(outcome, Ok)
-        return replace(self, acquire=acquire, releases=tuple(releases), is_served=is_served)
+        return replace(
+            self,
+            acquire=self.acquire.update(completion),
+            releases=tuple(releases),
+            has_just_acquired=isinstance(outcome, Ok),
+        )
 
     def is_keeper(self, process: ProcessId) -> bool:
         return process % self.workers < self.workers * self.keepers_percent // 100
+
+    def _lock_to_challenge(self, context: Context) -> str | None:
+        """Return a kept lock that the next acquisition is to try, if it is time for that."""
+        kept = [pending.release.key for pending in self.releases if pending.is_kept]
+        is_due = self.acquisition_count % CHALLENGE_INTERVAL == 0
+        if not (kept and is_due and self.has_just_acquired):
+            return None
+        if not context.has_fault:
+            return kept[0]  # The oldest, so that it is released first.
+
+        # A lease that runs out during a pause may be renewed right after it, so only a try during
+        # the fault can catch that.  Therefore every kept lock gets its turn.
+        return kept[self.acquisition_count // CHALLENGE_INTERVAL % len(kept)]
 
 
 def _owner(release: Release) -> int:
@@ -173,7 +193,7 @@ class LockWorkload(KeyedWorkload):
     answers = {Acquire: TOKEN, Release: None}
     codec = LockCodec()
     acknowledged_min = 20
-    can_keep_keys = False
+    keys_wear_out = True
 
     keys_active, ops_per_key, concurrency_per_key_max = 10, 30, 3
     hold_ms: int = option(0, "milliseconds for which a process keeps a lock", most=60_000)

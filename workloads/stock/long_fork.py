@@ -45,7 +45,7 @@ class LongFork(KeyedWorkload):
     checkers: Sequence[Checker] = (LongForkChecker(),)
     answers = {Txn: {Read: VALUE, Write: None}}
     codec: Codec = REGISTER_TXNS
-    can_keep_keys = False
+    keys_wear_out = True
 
     keys_active: int = option(3, "number of keys (groups of registers) in use at one time", least=1)
     ops_per_key: int = option(

@@ -26,7 +26,7 @@ from hearsay.workloads.generators.base import (
     Generator,
     Invoke,
 )
-from hearsay.workloads.generators.key_pool import KeyPool
+from hearsay.workloads.generators.key_pool import KeyPool, allows_early_keys
 from hearsay.workloads.generators.rng import RngState, next_random, rng_state_from
 from hearsay.workloads.options import option
 from hearsay.workloads.shapes import VALUE
@@ -49,7 +49,9 @@ class Mini(IsolationWorkload):
     deletes_percent: int = option(0, DELETES_HELP, most=100)
 
     def generator(self, rng: random.Random) -> Generator:
-        pool = KeyPool.of(self.keys_active, self.writes_per_key, Mini.writes_per_key)
+        count, uses_max = self.keys_active, self.writes_per_key
+        allowed = allows_early_keys(count, uses_max, usual_uses_max=Mini.writes_per_key)
+        pool = KeyPool.of(count, uses_max, can_set_aside=allowed)
         return MiniCalls(self, pool, rng_state_from(rng))
 
 
@@ -81,7 +83,7 @@ class MiniCalls:
             if chance % 100 < self.workload.writes_percent:
                 deletes = chance // 100 % 100 < self.workload.deletes_percent
                 writes.append(Write(keys[at].name, None if deletes else keys[at].unique_value))
-                pool = pool.after_use(at, keeps_key=context.keeps_keys)
+                pool = pool.after_use(at, keeps_key=context.is_testing_recovery)
         after = MiniCalls(self.workload, pool, rng_state)
         return Invoke(context.free[0], Txn(STORE, (*reads, *writes))), after
 

@@ -34,7 +34,7 @@ class Monotonic(MixedWorkload):
 
     reads_percent = 60
 
-    def update(self, key: KeyState, number: int) -> Call:
+    def write_call(self, key: KeyState, number: int) -> Call:
         del number
         return Increment(key.name, 1)
 

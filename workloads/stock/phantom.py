@@ -67,16 +67,22 @@ class Phantom(IsolationWorkload):
     )
 
     def generator(self, rng: random.Random) -> Generator:
-        ranges = tuple((number, 0) for number in range(self.ranges_active))
+        ranges = tuple(map(_Range, range(self.ranges_active)))
         return PhantomCalls(self, ranges, rng_state_from(rng))
 
 
 @dataclass(frozen=True, slots=True)
+class _Range:
+    number: int
+    writes: int = 0
+
+
+@dataclass(frozen=True, slots=True)
 class PhantomCalls:
-    """Generates endless transactions; ``ranges`` holds (number, writes so far) for each in use."""
+    """Generates endless transactions on the ``ranges`` that are in use."""
 
     workload: Phantom
-    ranges: tuple[tuple[int, int], ...]
+    ranges: tuple[_Range, ...]
     rng_state: RngState
 
     def next(self, context: Context) -> tuple[Decision, Generator]:
@@ -87,17 +93,18 @@ class PhantomCalls:
         ranges = list(self.ranges)
         size = self.workload.writes_per_range
         at = rng.randrange(len(ranges))
-        number, writes = ranges[at]
+        number, writes = ranges[at].number, ranges[at].writes
 
         scan = Scan(_key(number, row=0), _key(number, row=size))
         steps: list[MicroOp] = [scan]
         if rng.randrange(100) >= self.workload.reads_percent:
             steps.append(self._write(rng, number, writes))
-            if writes + 1 == size:  # The range is used up, so a new one takes its place.
-                ranges[at] = (number + len(ranges), 0)
+            if writes + 1 == size:
+                # The range is used up.  With three in use, range 1 is followed by 4, and then by 7.
+                ranges[at] = _Range(number + len(ranges))
             else:
-                ranges[at] = (number, writes + 1)
-        if rng.random() < 0.5:
+                ranges[at] = _Range(number, writes + 1)
+        if rng.random() < 0.5:  # Half of the transactions scan a second time.
             steps.append(scan)
 
         after = PhantomCalls(self.workload, tuple(ranges), rng_state)
@@ -108,10 +115,12 @@ class PhantomCalls:
 
     def _write(self, rng: random.Random, number: int, writes: int) -> Write:
         """Return the next write to the range ``number``, which has had ``writes`` so far."""
-        if writes and rng.randrange(100) < self.workload.deletes_percent:
-            return Write(_key(number, rng.randrange(writes)), None)
-        is_update = writes and rng.randrange(100) < self.workload.updates_percent
-        return Write(_key(number, rng.randrange(writes) if is_update else writes), writes + 1)
+        has_rows = writes > 0
+        if has_rows and rng.randrange(100) < self.workload.deletes_percent:
+            return Write(_key(number, row=rng.randrange(writes)), None)
+        if has_rows and rng.randrange(100) < self.workload.updates_percent:
+            return Write(_key(number, row=rng.randrange(writes)), writes + 1)
+        return Write(_key(number, row=writes), writes + 1)
 
 
 def keys_in_range(scan: Scan) -> list[str]:

@@ -50,12 +50,13 @@ DEQUEUED: Final = Shape(
     may_lack=True,
 )
 
-PAUSE_NS: Final = 10 * MS
+# These two times are guesses.
+DRAIN_PAUSE_NS: Final = 10 * MS
 """The pause of a drain after a dequeue without an answer.
 
 It is short enough to drain through the one node of five that serves, without a flood of calls.
 """
-REST_NS: Final = 500 * MS
+WORKER_BACKOFF_NS: Final = 500 * MS
 """After n dequeues of unknown outcome, a worker waits n times this long before its next one."""
 
 
@@ -70,27 +71,29 @@ class Drain:
     Attributes:
         unknown: The dequeues of unknown outcome so far.
         empty: The empty answers since the last element.
-        workers: 0 in the first drain, where one empty answer ends a queue.  If the drain is
-            repeated because elements are missing, it is the number of workers.  An empty answer
-            may then be chance, so a queue ends only after many in a row for each worker, or
-            after 200 ms of them (``may_be_chance``).
+        is_repeated: False in the first drain, where one empty answer ends a queue.  If the drain
+            is repeated because elements are missing, an empty answer may be chance.  A queue then
+            ends only after many in a row, or after 200 ms of them (``may_be_chance``).
     """
 
     keys: tuple[str, ...]
     due: Nanos = Nanos(0)  # noqa: RUF009  The default is an immutable int.
     unknown: tuple[Completion, ...] = ()
     empty: tuple[Completion, ...] = ()
-    workers: int = 0
+    is_repeated: bool = False
+    workers: int = 1
 
     def next(self, context: Context) -> tuple[Decision, Generator]:
         if not self.keys:
             return EXHAUSTED, self
         until = FOREVER
         for process in context.free:
-            due = max(self.due, self._rested_at(process, context.concurrency))
+            due = max(self.due, self._backoff_ends_at(process, context.concurrency))
             if due <= context.now:
-                workers = context.concurrency if context.repeats_reads else 0
-                return Invoke(process, Dequeue(self.keys[0])), replace(self, workers=workers)
+                after = replace(
+                    self, is_repeated=context.repeats_reads, workers=context.concurrency
+                )
+                return Invoke(process, Dequeue(self.keys[0])), after
             until = min(until, due)
         return Pending(until), self
 
@@ -102,28 +105,30 @@ class Drain:
                 return replace(self, empty=())
             empty = (*self.empty, completion)
             times = tuple(answer.time for answer in empty if answer.call.key == key)
-            if may_be_chance(times, self.workers):
+            if self.is_repeated and may_be_chance(times, self.workers):
                 return replace(self, empty=empty)
             return replace(self, keys=others, empty=())  # This queue is done.
 
         unknown = (*self.unknown, completion) if type(outcome) is Indeterminate else self.unknown
         # The queue goes to the back, unless another worker has found it empty meanwhile.
         keys = (*others, key) if key in self.keys else others
-        return replace(self, keys=keys, due=Nanos(completion.time + PAUSE_NS), unknown=unknown)
+        return replace(
+            self, keys=keys, due=Nanos(completion.time + DRAIN_PAUSE_NS), unknown=unknown
+        )
 
-    def _rested_at(self, process: ProcessId, concurrency: int) -> Nanos:
+    def _backoff_ends_at(self, process: ProcessId, concurrency: int) -> Nanos:
         """Return when the worker of ``process`` has waited enough after its unknown outcomes."""
         worker = process % concurrency
         times = [end.time for end in self.unknown if end.process % concurrency == worker]
-        return Nanos(max(times, default=0) + len(times) * REST_NS)
+        return Nanos(max(times, default=0) + len(times) * WORKER_BACKOFF_NS)
 
 
 @dataclass(frozen=True, slots=True)
 class QueueCalls:
     """Turns some dequeues of ``inner`` into enqueues, so that a loss can show.
 
-    A dequeue of unknown outcome can hide the loss of one element.  So a worker dequeues only if it
-    is ``connected``: it has had an answer since the latest fault began, and to its last call.
+    A dequeue of unknown outcome can hide the loss of one element.  So a worker dequeues only
+    while it is ``connected``: its last call was answered after the latest fault began.
     While fewer than ``backlog`` elements are ``waiting``, every second call is an enqueue anyway.
     """
 
@@ -144,26 +149,32 @@ class QueueCalls:
         # A new fault may have cut off any worker.
         connected = self.connected if fault_steps == self.fault_steps else frozenset()
         is_filling = self.waiting < self.backlog and calls % 2 == 1
-        if (
-            type(decision.call) is Enqueue
-            or is_filling
-            or decision.process % workers not in connected
-        ):
+        may_dequeue = decision.process % workers in connected and not is_filling
+        if type(decision.call) is Enqueue or not may_dequeue:
             # All elements are numbered here, so that the added ones are unique, too.
             decision = Invoke(decision.process, Enqueue(decision.call.key, calls))
         return decision, QueueCalls(
-            inner, self.backlog, self.waiting, calls, connected, fault_steps, workers
+            inner=inner,
+            backlog=self.backlog,
+            waiting=self.waiting,
+            calls=calls,
+            connected=connected,
+            fault_steps=fault_steps,
+            workers=workers,
         )
 
     def update(self, completion: Completion) -> Generator:
-        worker = {completion.process % self.workers}
-        connected, waiting = self.connected | worker, self.waiting
+        worker = completion.process % self.workers
+        if isinstance(completion.outcome, Indeterminate):
+            connected = self.connected - {worker}
+        else:
+            connected = self.connected | {worker}
+
+        waiting = self.waiting
         match completion.call, completion.outcome:
-            case _, Indeterminate():
-                connected -= worker
             case Enqueue(), Ok():
                 waiting += 1
-            case _, Ok(values=taken):
+            case Dequeue(), Ok(values=taken):
                 # ``waiting`` is only an estimate, which starts over when a queue is found empty.
                 waiting = waiting - 1 if taken else 0
             case _:

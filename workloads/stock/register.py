@@ -30,7 +30,7 @@ PREVIOUS_VALUE: Final = Shape(
 )
 
 DELETES_PERCENT: Final = 20
-"""A share of deletes that leaves most keys present most of the time."""
+"""Runs of the built-in cluster delete this often, which leaves most keys present; a guess."""
 
 
 class Register(MixedWorkload):
@@ -48,16 +48,23 @@ class Register(MixedWorkload):
         0, "percentage of plain writes that delete the key, as Write(key, None)", most=100
     )
 
-    def update(self, key: KeyState, number: int) -> Call:
-        # The last two digits of ``number`` have ruled out a read, and now choose the kind of write.
-        updates_percent = 100 - self.reads_percent
-        position = number % 100 - self.reads_percent  # From 0 to ``updates_percent`` - 1.
-        if position * 100 < updates_percent * self.writes_percent:
-            deletes = number // 10**7 % 100 < self.deletes_percent
-            return Write(key.name, None if deletes else key.unique_value)
+    def write_call(self, key: KeyState, number: int) -> Call:
+        # Each choice uses other digits of ``number``.  Those in between are for cas-register.
+        if self._is_plain_write(number % 100):
+            is_delete = number // 10**7 % 100 < self.deletes_percent
+            return Write(key.name, None if is_delete else key.unique_value)
 
-        expected = key.observed if number // 100 % 3 else None  # One in three expects no value.
-        return CompareAndSet(key.name, expected, key.unique_value)
+        expects_absent = number // 100 % 3 == 0
+        return CompareAndSet(key.name, None if expects_absent else key.observed, key.unique_value)
+
+    def _is_plain_write(self, percentile: int) -> bool:
+        """Choose the kind of write by the random ``percentile`` that has ruled out a read.
+
+        With 40 % reads it lies in 40..99.  If ``writes_percent`` is 50, 40..69 are plain writes.
+        """
+        updates_percent = 100 - self.reads_percent
+        plain_writes_percent = updates_percent * self.writes_percent / 100
+        return percentile - self.reads_percent < plain_writes_percent
 
 
 WORKLOAD: Final = Register()

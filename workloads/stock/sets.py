@@ -53,7 +53,7 @@ class SetWorkload(ConvergentWorkload):
     def checkers(self) -> Sequence[Checker]:
         return (SetChecker(allow_duplicates=self.allow_duplicates),) if self.is_eventual else ()
 
-    def update(self, key: KeyState, number: int) -> Call:
+    def write_call(self, key: KeyState, number: int) -> Call:
         del number
         return Add(key.name, key.unique_value)
 

@@ -43,7 +43,7 @@ class Versioned(MixedWorkload):
 
     ops_per_key = 100
 
-    def update(self, key: KeyState, number: int) -> Call:
+    def write_call(self, key: KeyState, number: int) -> Call:
         """Return a put for the version that clients last saw; one in eight is a version behind."""
         known = key.observed if isinstance(key.observed, int) else 0
         is_stale = number // 100 % 8 == 0

@@ -40,7 +40,7 @@ class WriteRead(TxnWorkload):
         return (TransactionChecker(kind), *self.sanity_checkers)
 
     @property
-    def delete_percent(self) -> int:
+    def effective_deletes_percent(self) -> int:
         return self.deletes_percent
 
     def write(self, key: str, value: int) -> MicroOp:

@@ -21,6 +21,7 @@ from hearsay.workloads.generators.base import (
     Calls,
     Completion,
     Context,
+    Decision,
     EachWorker,
     Exhausted,
     Generator,
@@ -340,3 +341,17 @@ def test_a_long_simulation_is_a_function_of_its_seeds() -> None:
     done = simulated()
     assert len(done) == 5_000
     assert done == simulated()
+
+
+def test_a_generator_with_only_some_workers_still_learns_of_faults() -> None:
+    seen = []
+
+    class Watcher(Calls):
+        def next(self, context: Context) -> tuple[Decision, Generator]:
+            seen.append((context.has_fault, context.protected_keys, context.concurrency))
+            return super().next(context)
+
+    context = Context(Nanos(0), (ProcessId(0),), 3, has_fault=True, protected_keys=("k1",))
+    Reserve(((2, Watcher([Read("k")])),), Calls(())).next(context)
+    EachWorker(Watcher([Read("k")])).next(context)
+    assert seen == [(True, ("k1",), 2), (True, ("k1",), 1)]

@@ -11,7 +11,7 @@ from hearsay.workloads.stock.queue import Drain
 
 def queues_left(*answers: tuple[int, str, Outcome]) -> tuple[str, ...]:
     """Return the queues that a repeated drain has not ended; an answer begins with its second."""
-    drain: Generator = Drain(("k0", "k1"), workers=3)
+    drain: Generator = Drain(("k0", "k1"), is_repeated=True, workers=3)
     for second, key, outcome in answers:
         completion = Completion(Nanos(second * SECOND), ProcessId(0), Dequeue(key), outcome)
         drain = drain.update(completion)
