@@ -202,6 +202,10 @@ class CanaryResult(Struct, frozen=True, kw_only=True, tag="Canary"):
     seconds: float
 
     @property
+    def is_caught(self) -> bool:
+        return self.seed is not None
+
+    @property
     def key(self) -> tuple[str, int, int]:
         return "canary", 0, 0
 

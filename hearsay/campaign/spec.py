@@ -47,9 +47,12 @@ from hearsay.worlds.world_choice import can_simulate, planted_bugs
 DEFAULT_CANARY: Final = "stale-read"
 NO_CANARY: Final = "none"
 TASKS_MAX: Final = 1_000_000
+"""A file that asks for more runs is refused, since all are planned in memory; a guess."""
 RANDOM_RUNS_MAX: Final = 10_000
 """Without a file, a campaign plans a run for each of its seconds, but no more than this many."""
 
+_CAN_DISABLE_OTHERS: Final = ("faults", "schedule", "workload", "set")
+"""Options that can make another ineffective: with --faults none, a fault_time does nothing."""
 _NAME: Final = re.compile(r"[A-Za-z0-9][A-Za-z0-9_.-]*")
 
 
@@ -137,8 +140,8 @@ def read_spec(path: Path, raw_options: Mapping[str, Any] | None = None) -> tuple
     """Read and validate a campaign file; return its ``Spec``, and a text that identifies it.
 
     Paths in the file are relative to it; those in the result, to the current directory.
-    ``raw_options`` has options of ``hearsay run`` that all runs get that can have them, whatever
-    the file says.
+    ``raw_options`` are the run options of the command line.  They override the file, in every
+    matrix that supports them.  ``--resume`` continues only a campaign with the same text.
 
     Raises:
         BadInput: The file or an option is wrong; the message names its line and field, or its flag.
@@ -159,7 +162,7 @@ def read_spec(path: Path, raw_options: Mapping[str, Any] | None = None) -> tuple
     spec = _with_command_line(spec, raw_options)
     for number, matrix in enumerate(spec.matrix):
         _check_matrix_in_file(file, number, matrix, raw_options)
-    refuse_ineffective(*chain.from_iterable(map(_typed_options, spec.matrix)), among=raw_options)
+    refuse_ineffective(*chain.from_iterable(map(_user_set_options, spec.matrix)), among=raw_options)
 
     canary = spec.canary or _default_canary(raw_run_options(spec))
     return replace(spec, canary=canary), file.text + json.dumps(raw_options, sort_keys=True)
@@ -187,9 +190,9 @@ def _check_matrix_in_file(
     try:
         check_matrix(matrix)
         # The file is not to blame for an option that the command line has made ineffective.
-        if raw_options.keys().isdisjoint(("faults", "schedule", "workload", "set")):
+        if raw_options.keys().isdisjoint(_CAN_DISABLE_OTHERS):
             in_file = {option.identifier for option in OPTIONS.values()} - raw_options.keys()
-            refuse_ineffective(*_typed_options(matrix), among=in_file)
+            refuse_ineffective(*_user_set_options(matrix), among=in_file)
     except BadOption as error:
         # The error names either an option ("--nodes") or one of its settings ("--set batch_size").
         option, _, setting = error.option.removeprefix("--").partition(" ")
@@ -208,7 +211,7 @@ def _check_matrix_in_file(
 
 
 def _default_canary(runs: Iterable[Mapping[str, Any]]) -> str:
-    """Return the canary for runs with these typed options; only a simulator can try one."""
+    """Return the canary for runs with these raw options; only a simulator can try one."""
     return DEFAULT_CANARY if any(map(can_simulate, map(system_in, runs))) else NO_CANARY
 
 
@@ -216,8 +219,9 @@ def check_matrix(matrix: Matrix) -> None:
     """Raise ``BadInput`` if an option of ``matrix`` is wrong."""
     if matrix.is_live and matrix.explore != RANDOM:
         raise BadOption("--explore", "only simulated runs have this setting")
-    # Finding the choices of a random matrix checks it, too.  Any other matrix has none.
-    if not _choices(matrix):
+    if _is_random(matrix):
+        _choices(matrix)  # This raises if an option is wrong.
+    else:
         for task in _listed_tasks(matrix, range(1)):
             check_task(task)
 
@@ -240,7 +244,7 @@ def default_spec(raw_options: Mapping[str, Any], seconds: float) -> tuple[Spec, 
         # Shrinking repeats a run anyway.
         budget=CampaignBudget(seconds=seconds, reruns=0),
     )
-    refuse_ineffective(*_typed_options(spec.matrix[0]))
+    refuse_ineffective(*_user_set_options(spec.matrix[0]))
     return spec, text
 
 
@@ -250,18 +254,23 @@ def choices_of(spec: Spec) -> tuple[Choices, ...]:
     Raises:
         BadInput: An option is wrong; the message names it.
     """
-    limit_s = min(spec.budget.seconds or math.inf, spec.budget.task_seconds)
-    for raw_options in raw_run_options(spec):
-        fault_time = raw_options.get("fault_time")
-        if fault_time and parse_fault_time(fault_time)[1] >= limit_s:
-            reason = f"{fault_time} does not fit into {limit_s:g} s; raise --budget or task_seconds"
-            raise BadOption("--fault-time", reason)
-
+    _require_faults_to_fit(spec)
     return tuple(
         replace(choices, matrix=number, budget_s=spec.budget.seconds)
         for number, matrix in enumerate(spec.matrix)
         for choices in _choices(matrix)
     )
+
+
+def _require_faults_to_fit(spec: Spec) -> None:
+    limit_s = min(spec.budget.seconds or math.inf, spec.budget.task_seconds)
+    for raw_options in raw_run_options(spec):
+        if not (fault_time := raw_options.get("fault_time")):
+            continue
+        _, longest_s = parse_fault_time(fault_time)
+        if longest_s >= limit_s:
+            reason = f"{fault_time} does not fit into {limit_s:g} s; raise --budget or task_seconds"
+            raise BadOption("--fault-time", reason)
 
 
 def known_failures_of(spec: Spec) -> tuple[KnownFailure, ...]:
@@ -318,15 +327,22 @@ def tasks_of(
 
 def combinations(matrix: Matrix) -> list[GivenOptions]:
     """Return the options of each combination, in order; raise ``BadInput`` if one is wrong."""
-    typed = _raw_combinations(matrix)
-    return [parse_options(with_defaults(given) if matrix.is_live else given) for given in typed]
+    raws = _raw_combinations(matrix)
+    return [parse_options(with_defaults(raw) if matrix.is_live else raw) for raw in raws]
 
 
-def _typed_options(matrix: Matrix) -> list[GivenOptions]:
-    """Return the ``combinations`` without the defaults of options that the campaign varies."""
-    varied = {"faults", "workload"} if _is_random(matrix) else set()
-    varied -= {axis.option.field for axis in _axes(matrix)}
-    return [{name: given[name] for name in given.keys() - varied} for given in combinations(matrix)]
+def _user_set_options(matrix: Matrix) -> list[GivenOptions]:
+    """Return the ``combinations``, for ``refuse_ineffective``.
+
+    A random matrix chooses its own faults and workload later.  So their defaults are left out here,
+    or they could make an option look ineffective.
+    """
+    set_in_file = {axis.option.field for axis in _axes(matrix)}
+    chosen_later = {"faults", "workload"} - set_in_file if _is_random(matrix) else set()
+    return [
+        {name: value for name, value in given.items() if name not in chosen_later}
+        for given in combinations(matrix)
+    ]
 
 
 def raw_run_options(spec: Spec) -> Iterator[dict[str, Any]]:
@@ -340,7 +356,9 @@ def _resolve_paths(matrix: Matrix, folder: Path) -> Matrix:
     def resolve(text: str) -> str:
         file, colon, name = text.partition(":")
         path = os.path.normpath(folder / file)
-        return path + colon + name if "." in file and os.path.isfile(path) else text  # noqa: PTH113  It never raises.
+        # A name without a dot, such as "etcd", is that of a bundled system or a stock workload.
+        is_file = "." in file and os.path.isfile(path)  # noqa: PTH113  It never raises.
+        return path + colon + name if is_file else text
 
     paths = {
         name: tuple(map(resolve, values))
@@ -359,12 +377,10 @@ def _is_live_only(name: str) -> bool:
 
 
 def _with_options(matrix: Matrix, raw_options: Mapping[str, Any]) -> Matrix:
-    """Put the options of the command line into ``matrix``; "NAME=VALUE" lists are merged."""
-    changes = dict(raw_options)
-    if raw_options.keys() & {"faults", "schedule"}:
-        changes = dict.fromkeys(("fault_pool", "faults", "schedule")) | changes
-    if raw_options.keys() & {"schedule", "fault_time"}:
-        changes.setdefault("failover_time", None)  # It would pace the faults in another way.
+    """Put the options of the command line into ``matrix``."""
+    changes: dict[str, Any] = dict.fromkeys(_fields_replaced_by(raw_options), None)
+    changes.update(raw_options)
+    # --seed 7 turns seeds = "1..4" into "7..10".
     if (seed := changes.pop("seed", None)) is not None and isinstance(matrix.seeds, str):
         changes["seeds"] = f"{seed}..{seed + len(parse_seeds(matrix.seeds)) - 1}"
 
@@ -373,12 +389,23 @@ def _with_options(matrix: Matrix, raw_options: Mapping[str, Any]) -> Matrix:
             continue
         # A list of "NAME=VALUE" pairs counts as one value, so the file's pairs are ``values[0]``.
         if isinstance(value, list):
-            names = set(map(setting_key, value))
-            kept = [pair for pair in pairs_in(values[0]) if setting_key(pair) not in names]
-            value = kept + value
+            value = _merged_pairs(pairs_in(values[0]), overrides=value)
         # The file may have used the plural spelling, a field of its own that must be cleared.
         changes |= {name: None, option.identifier: value}
     return replace(matrix, **changes)
+
+
+def _fields_replaced_by(raw_options: Mapping[str, Any]) -> Iterator[str]:
+    """Yield the fields of a matrix that would contradict these options."""
+    if "faults" in raw_options or "schedule" in raw_options:
+        yield from ("fault_pool", "faults", "schedule")
+    if "schedule" in raw_options or "fault_time" in raw_options:
+        yield "failover_time"  # It would pace the faults in another way.
+
+
+def _merged_pairs(pairs: Iterable[str], *, overrides: list[str]) -> list[str]:
+    overridden = set(map(setting_key, overrides))
+    return [pair for pair in pairs if setting_key(pair) not in overridden] + overrides
 
 
 def _raw_combinations(matrix: Matrix) -> Iterator[dict[str, Any]]:
@@ -426,11 +453,11 @@ def _listed_tasks(matrix: Matrix, seeds: range) -> Iterator[Task]:
         )
 
 
-def _random_tasks(matrix: int, seeds: range, choices: Sequence[Choices]) -> Iterator[Task]:
+def _random_tasks(matrix_index: int, seeds: range, choices: Sequence[Choices]) -> Iterator[Task]:
     samplers = {
         index: sample(own_choices, derive_rng(seeds[0], "campaign", str(index)))
         for index, own_choices in enumerate(choices)
-        if own_choices.matrix == matrix
+        if own_choices.matrix == matrix_index
     }
     for seed, index in product(seeds, samplers):
         yield sampled_task(choices, index, next(samplers[index]), seed)
@@ -536,6 +563,6 @@ def _seed_errors(seeds: str | FreshSeeds) -> Iterator[str]:
 
 
 def check_task(task: Task) -> None:
-    """Raise ``BadInput`` if an option of ``task`` is wrong; the message names it."""
+    """Raise ``BadInput`` if an option of ``task`` is wrong; this also unpacks its images."""
     if isinstance(plan := task.plan(), LivePlan):
         prepare(plan)

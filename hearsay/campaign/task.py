@@ -20,6 +20,7 @@ from hearsay.worlds.live.world import LIVE
 from hearsay.worlds.world import RANDOM, World
 from hearsay.worlds.world_choice import simulated_system
 
+# These two times are guesses.
 LIVE_OVERHEAD_S: Final = 12.0
 """Seconds that a live run takes in addition to its time under load: for starting, healing, the
 final reads and the checks."""
@@ -33,6 +34,10 @@ SETTING_SHORTCUTS: Final = ("bug", "reads")
 
 class Task(Struct, frozen=True, kw_only=True):
     """One run of a campaign, with its options as they were typed and as they are resolved.
+
+    With --nodes 5, a random run may have ``fixed = {"nodes": 5}`` and ``sampled = {"faults":
+    "kill"}``.  ``options`` has a value for every field, and ``explicit`` names those of them that
+    are not just defaults.
 
     Attributes:
         number: Its index in the campaign, which identifies its result.
@@ -94,8 +99,12 @@ class Task(Struct, frozen=True, kw_only=True):
         name = self.options.workload_alias or self.options.workload
         workload = name if "workload" in self.explicit else "any"
         formatted = option_strings(self.given)
-        shown = ("workload", "deterministic")
-        pairs = [f"{option.name}={text}" for option, text in formatted if option.name not in shown]
+        already_in_title = ("workload", "deterministic")
+        pairs = [
+            f"{option.name}={text}"
+            for option, text in formatted
+            if option.name not in already_in_title
+        ]
         if self.explore != RANDOM:
             pairs.append(f"explore={self.explore}")
         return " ".join((mode, workload, *pairs, f"seed={self.options.seed}"))
@@ -128,7 +137,7 @@ class Task(Struct, frozen=True, kw_only=True):
 
     @property
     def scope(self) -> str:
-        """Return the user's other choices, which are the same every night and on every machine.
+        """Return the world, the system, and the user's options except the system's settings.
 
         For example: "live store.py nodes=3".  An earlier failure is tried again only by runs of the
         same scope.  Paths count by their last part, since a checkout may lie anywhere.
@@ -176,9 +185,9 @@ class Task(Struct, frozen=True, kw_only=True):
 def required_tasks(tasks: Sequence[Task]) -> set[int]:
     """Return the numbers of the runs that are made however short the time is.
 
-    For each of a campaign's ``Choices``, that is the first run with faults, or else the first run.
-    Other live runs that fill the time count as one such set: quick simulations must not crowd them
-    out.
+    1. For each of a campaign's ``Choices``: its first run with faults, or else its first run.
+    2. If live matrices that are not random have fresh seeds: the first of their runs, again one
+       with faults if possible.  Otherwise quick simulated runs could use up all the time.
     """
     ordinary = [
         task for task in tasks if not task.is_startup_check and task.earlier_failure is None
@@ -191,7 +200,7 @@ def required_tasks(tasks: Sequence[Task]) -> set[int]:
             first_by_choices.setdefault(task.choices_index, task.number)
     required = set(first_by_choices.values())
 
-    other_live = [task for task in ordinary if task.live and not task.is_random]
-    if any(task.is_extra for task in other_live):
-        required.add(other_live[0].number)
+    listed_live = [task for task in ordinary if task.live and not task.is_random]
+    if any(task.is_extra for task in listed_live):
+        required.add(listed_live[0].number)
     return required

@@ -23,7 +23,8 @@ from hearsay.options.system_table import BUILT_IN
 class Coverage(Struct, frozen=True, kw_only=True):
     """The values that the runs of one system have tried, of those that a campaign can choose.
 
-    The faults that were injected are counted in ``Summary.impacts``, so only the others are here.
+    ``reached`` and ``not_reached`` leave out the faults.  ``Summary.impacts`` counts those that
+    were injected, and ``not_injected`` has the rest.
 
     Attributes:
         fixed: The options that the user has set for all random runs, as text.
@@ -31,7 +32,7 @@ class Coverage(Struct, frozen=True, kw_only=True):
         not_reached: The other values that could have been chosen.
         not_injected: The kinds of faults that could have been chosen, but that no run injected.
         left_out: What is never tried, by the reason for that.
-        forbidden: The kinds of faults among that which this machine does not allow.
+        forbidden: Those kinds of faults in ``left_out`` that this machine does not allow.
         inapplicable: The kinds of faults that the runs have shown not to apply, by the reason.
         dropped: The values with which the system does not start, each with the error.
     """
@@ -53,26 +54,31 @@ def coverage_of(
     by_system: dict[str, dict[int, Choices]] = {}
     for number, choices in enumerate(all_choices):
         by_system.setdefault(system_in(choices.fixed), {})[number] = choices
-    return (_coverage(system, numbered, tasks, results) for system, numbered in by_system.items())
+    for system, choices_by_index in by_system.items():
+        yield _coverage(system, choices_by_index, tasks, results)
 
 
 def _coverage(
-    system: str, numbered: Mapping[int, Choices], tasks: Sequence[Task], results: CampaignResults
+    system: str,
+    choices_by_index: Mapping[int, Choices],
+    tasks: Sequence[Task],
+    results: CampaignResults,
 ) -> Coverage:
-    all_choices = list(numbered.values())
-    runs = [
-        result
-        for result in results.by_task.values()
-        if tasks[result.task].choices_index in numbered
-        or tasks[result.task].options.system == system
-    ]
-    values = _possible_values(all_choices)
-    dropped = _dropped_values(numbered, StartupTracker(tasks, results))
+    def is_of_system(task: Task) -> bool:
+        """Return whether it is a random run of these choices, or a listed run of the system."""
+        return task.choices_index in choices_by_index or task.options.system == system
 
-    open_values = [value for value in values if value not in dropped and value[0] != FAULTS]
+    all_choices = list(choices_by_index.values())
+    runs = [result for result in results.by_task.values() if is_of_system(tasks[result.task])]
+    values = _possible_values(all_choices)
+    dropped = _dropped_values(choices_by_index, StartupTracker(tasks, results))
+
+    startable = [
+        (name, text) for name, text in values if name != FAULTS and (name, text) not in dropped
+    ]
     tried = _tried_values(runs, tasks)
-    reached = _by_option(value for value in open_values if value in tried)
-    not_reached = _by_option(value for value in open_values if value not in tried)
+    reached = _by_option(value for value in startable if value in tried)
+    not_reached = _by_option(value for value in startable if value not in tried)
     if system == BUILT_IN:  # It can run any workload, but no campaign sets out to run them all.
         not_reached.pop(WORKLOAD, None)
 
@@ -92,7 +98,7 @@ def _coverage(
             dict.fromkeys(kind for choices in all_choices for kind in choices.forbidden)
         ),
         inapplicable=_families_by_reason(useless),
-        dropped={"=".join(value): reason for value, reason in dropped.items()},
+        dropped={f"{name}={text}": reason for (name, text), reason in dropped.items()},
     )
 
 
@@ -109,7 +115,7 @@ def _dropped_values(indexes: Iterable[int], startup: StartupTracker) -> dict[Opt
     dropped = {}
     for index in indexes:
         for value, result in startup.dropped(index):
-            if value is not None:
+            if value is not None:  # Otherwise the system does not start even with its defaults.
                 dropped[value] = result.cause
     return dropped
 
@@ -121,9 +127,11 @@ def _tried_values(runs: Iterable[TaskResult], tasks: Sequence[Task]) -> set[Opti
         if not result.is_conclusive:
             continue
         sampled = dict(tasks[result.task].sampled)
-        if "rate_hz" in result.sizes:  # The run got a lower rate than was chosen for it.
+        has_lowered_rate = "rate_hz" in result.sizes
+        if has_lowered_rate:  # The rate that was chosen for it was not tried, then.
             sampled.pop(RATE, None)
-        tried.update(sampled.items(), [(WORKLOAD, result.workload)])
+        tried.update(sampled.items())
+        tried.add((WORKLOAD, result.workload))
     return tried
 
 

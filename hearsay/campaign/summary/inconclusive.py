@@ -33,12 +33,16 @@ from hearsay.histories.text.formatting import format_count
 from hearsay.nemesis.kinds.kinds import without_variant
 
 ANSWERS_MIN: Final = 300
-ANSWERED_SHARE_MIN: Final = 0.25
-"""A system got hardly any test if its live runs stay below both of these, in all.
+"""A system was tested enough if all its live runs together got this many answers.
 
-A store with stale reads passed with 164 answers, because its clients kept restarting.  A system
-that is merely slow reaches the number in time: in half a minute, at ten answers a second.  A small
-campaign reaches the share of the calls that it asks for between its faults.
+Measured: a store with stale reads passed with 164, because its clients kept restarting.  A system
+that is merely slow, with ten answers a second, reaches this number in half a minute.
+"""
+
+ANSWERED_SHARE_MIN: Final = 0.25
+"""Fewer answers are enough if they are this share of the calls planned between faults; a guess.
+
+So a small campaign can be valid, too.
 """
 
 
@@ -61,7 +65,9 @@ def inconclusive_reasons(
         yield InconclusiveReason(Cause.INTERRUPTED, "the campaign was interrupted")
     if end_reason is EndReason.ENOUGH_FAILURES and record.spec.fail_fast:
         return  # It has found a violation, and was not meant to cover more.
-    yield from _bypasses(record.choices, tasks, results)  # This explains most of the others.
+    yield from _unreachable_resources(
+        record.choices, tasks, results
+    )  # This explains most of the others.
     yield from _missing_failovers(record.choices, tasks, results)
 
     wasted = _count_wasted_runs(record.choices, tasks, results)
@@ -75,8 +81,8 @@ def inconclusive_reasons(
     yield from _missed_goals(tasks, results)
     yield from _too_few_answers(tasks, results)
 
-    canary = results.canary  # Its ``seed`` is that of the run that caught the bug, if one did.
-    if record.spec.canary != NO_CANARY and (canary is None or canary.seed is None):
+    canary = results.canary
+    if record.spec.canary != NO_CANARY and (canary is None or not canary.is_caught):
         what = "was not made" if canary is None else "failed"
         yield InconclusiveReason(Cause.SELF_TEST_FAILED, f"the self-test {what}")
 
@@ -108,15 +114,16 @@ def _missing_failovers(
     for result in results.by_task.values():
         if result.impact is not None:
             task = tasks[result.task]
-            # The few runs of one pool may have hit the leader only briefly; pools count together.
+            # Each configuration of a system must show a failover by itself.  But a matrix with a
+            # fault_pool may get too few runs for that, so all such runs of a system count together.
             is_pooled = task.choices_index is not None and choices[task.choices_index].has_pool
-            system = task.options.system if is_pooled else task.configuration
-            attempts.setdefault(system, []).extend(result.impact.attempts)
+            subject = task.options.system if is_pooled else task.configuration
+            attempts.setdefault(subject, []).extend(result.impact.attempts)
 
-    for system, system_attempts in attempts.items():
-        if message := explain_missing_failover(system_attempts):
+    for subject, own_attempts in attempts.items():
+        if message := explain_missing_failover(own_attempts):
             headline = "no failover was tested"
-            detail = f"{headline}: in {system}, {message}"
+            detail = f"{headline}: in {subject}, {message}"
             yield InconclusiveReason(Cause.LITTLE_TESTED, detail, headline=headline)
 
 
@@ -136,15 +143,18 @@ def _total_impact(runs: Iterable[tuple[Task, TaskResult]]) -> Impact:
     return sum((result.impact or Impact() for _, result in runs), Impact())
 
 
-def _bypasses(
+def _unreachable_resources(
     choices: Sequence[Choices], tasks: Sequence[Task], results: CampaignResults
 ) -> Iterator[InconclusiveReason]:
-    """Yield a reason for each resource that faults were to break, but that is out of reach."""
+    """Yield a reason for each resource that faults were to break, but could not reach.
+
+    For example, nodes that connect directly bypass the proxies, so no partition touches them.
+    """
     for system, runs in _live_runs(tasks, results).items():
         kinds: set[str] = set()
         for task, result in runs:
             kinds.update(task.faults, result.faults)
-            # A campaign stops choosing the faults that are evaded, but it did mean to try them.
+            # A campaign stops choosing such faults, but it did mean to try them.
             if task.choices_index is not None and has_sampled_faults(task, choices):
                 kinds.update(choices[task.choices_index].kinds)
 
@@ -162,7 +172,9 @@ def _inapplicable_requests(
     for system, runs in _live_runs(tasks, results).items():
         named: set[str] = set()
         for task, _ in runs:
-            if FAULTS in (task.fixed | task.sampled) and not has_sampled_faults(task, choices):
+            # The user names faults by --faults, or by a fault_pool from which they are chosen.
+            has_faults = FAULTS in task.fixed or FAULTS in task.sampled
+            if has_faults and not has_sampled_faults(task, choices):
                 named.update(map(without_variant, task.faults))
 
         impact = _total_impact(runs)
@@ -194,13 +206,14 @@ def _coverage_gaps(
 
     for mode, counts in counts_by_mode(row for row in table if row.faults != "none").items():
         conclusive = counts["valid"] + counts["invalid"] + counts[KNOWN]
-        # Two of three live runs overload a job queue, and the third is valid at a lower rate.  The
-        # campaign itself chose badly in those two, so they count neither for nor against it.
+        # Suppose that two of three live runs overload the system, and that the third is valid at a
+        # lower rate.  The campaign itself chose badly in those two, so they are not counted.
         uncounted = wasted if mode == "live" else 0
         tested_too_little = counts[NO_EFFECT] + counts[TOLERATED] - uncounted
+        counted = counts.total() - uncounted
         if mode == "live" and not conclusive:
             yield "no live run with faults reached a verdict"
-        elif 2 * tested_too_little > counts.total() - uncounted:
+        elif tested_too_little > counted / 2:
             yield f"most {mode} runs with faults tested too little"
 
 

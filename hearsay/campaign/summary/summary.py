@@ -48,6 +48,11 @@ MEMBERS_MAX: Final = 20
 STEPS_MAX: Final = 12
 """List at most this many steps of a shrunk run; an unfinished shrink may leave hundreds."""
 
+_VERDICT_BY_EXIT_CODE: Final = {code: word for word, code in EXIT_CODES.items()} | {
+    ExitCode.BAD_INPUT: "environment"
+}
+"""Bad input has no verdict of its own; ``exit_code`` tells it from a failed environment."""
+
 
 class FailedRun(Struct, frozen=True, kw_only=True):
     """One failed run.  ``run`` is its path relative to the store, or "" if it was not kept.
@@ -220,7 +225,7 @@ def summarize(
 ) -> Summary:
     """Return the summary of a campaign that has ended or was interrupted.
 
-    ``tests`` is the result of ``write_tests``.
+    ``tests`` has the path of each group's pytest file, by the task number of its first run.
     """
     table = summary_table(planned_tasks(tasks, results), results)
     reasons = tuple(inconclusive_reasons(record, tasks, results, end_reason, table))
@@ -230,7 +235,7 @@ def summarize(
 
     # If the campaign has used its whole budget, a failure that is not shrunk was found too late.
     has_stopped_early = end_reason in (EndReason.INTERRUPTED, EndReason.ENOUGH_FAILURES)
-    late = [] if has_stopped_early else pending_shrinks(groups, record.spec.budget.groups)
+    found_too_late = [] if has_stopped_early else pending_shrinks(groups, record.spec.budget.groups)
 
     return Summary(
         campaign=campaign,
@@ -255,7 +260,9 @@ def summarize(
         warnings=tuple(_warning_summaries(runs)),
         canary=_summarize_canary(results),
         groups=tuple(
-            _summarize_group(group, groups, tasks, tests or {}, is_late=group.first in late)
+            _summarize_group(
+                group, groups, tasks, tests or {}, is_out_of_time=group.first in found_too_late
+            )
             for group in groups
         ),
         table=table,
@@ -272,8 +279,9 @@ def _summarize_canary(results: CampaignResults) -> CanarySummary | None:
     canary = results.canary
     if canary is None:
         return None
-    is_caught = canary.seed is not None
-    return CanarySummary(bug=canary.bug, caught=is_caught, found=canary.found, runs=canary.runs)
+    return CanarySummary(
+        bug=canary.bug, caught=canary.is_caught, found=canary.found, runs=canary.runs
+    )
 
 
 def planned_tasks(tasks: Sequence[Task], results: CampaignResults) -> list[Task]:
@@ -295,6 +303,7 @@ def _campaign_exit_code(
         for result in results.by_task.values()
         if result.verdict in EXIT_CODES
     ]
+    # The worst of no codes is inconclusive, so a campaign with only known failures needs these.
     codes += [ExitCode.VALID for result in results.by_task.values() if result.verdict == KNOWN]
     return worst((*codes, *(RULES[reason.cause].exit_code for reason in reasons)))
 
@@ -310,11 +319,6 @@ def is_finished(path: Path) -> bool:
 def read_summary(path: Path) -> Summary:
     """Read the summary in the directory ``path``; raise ``BadInput`` if there is no valid one."""
     return read_json(confined(path / "summary.json"), Summary)
-
-
-_VERDICT_BY_EXIT_CODE: Final = {code: word for word, code in EXIT_CODES.items()} | {
-    ExitCode.BAD_INPUT: "environment"
-}
 
 
 def _verdict_counts(results: Iterable[TaskResult]) -> dict[str, int]:
@@ -377,10 +381,10 @@ def _summarize_group(
     tasks: Sequence[Task],
     tests: Mapping[int, str],
     *,
-    is_late: bool,
+    is_out_of_time: bool,
 ) -> FailureGroup:
     shrunk = group.shrunk
-    not_begun = "too little time was left" if is_late else ""
+    reason_not_begun = "too little time was left" if is_out_of_time else ""
     return FailureGroup(
         signature=group.signature,
         verdict=group.first.verdict,
@@ -393,7 +397,7 @@ def _summarize_group(
         run_again=len(group.reruns),
         story=() if shrunk is None else _truncate_steps(shrunk.story),
         shrunk_run="" if shrunk is None else shrunk.run,
-        not_shrunk=not_begun if shrunk is None else shrunk.problem,
+        not_shrunk=reason_not_begun if shrunk is None else shrunk.problem,
         shrink_arguments=_shrink_arguments(group),
         near_misses=group.first.near_misses,
         first_seen=min(result.at for result in group.members),
@@ -411,8 +415,9 @@ def _shrink_arguments(group: Group) -> tuple[str, ...]:
         run = group.shrunk.run
 
     # By default, shrinking keeps the first signature of a run, which may be a known failure.
-    is_first = next(iter(group.first.signatures), group.signature) == group.signature
-    return (run,) if is_first else (run, "--anomaly", group.signature)
+    signatures = group.first.signatures
+    is_default = not signatures or signatures[0] == group.signature
+    return (run,) if is_default else (run, "--anomaly", group.signature)
 
 
 def _suggested_entry(
@@ -421,7 +426,8 @@ def _suggested_entry(
     """Return the lines of the entry that makes the runs of ``group`` known."""
     if not group.is_violation:
         return ()
-    # An entry for two systems could name neither, and would accept the failure in any other, too.
+    # Use only the runs of one system.  An entry that covered two could have no condition on the
+    # system, and so would accept this failure in every system.
     system = tasks[group.first.task].given.get("system")
     members = [run for run in group.members if tasks[run.task].given.get("system") == system]
     signatures = list(dict.fromkeys(signature for run in members for signature in run.proposed))
@@ -429,13 +435,20 @@ def _suggested_entry(
     # Other groups may show the same bug, in another workload for example.
     failed = (run for other in groups for run in other.members)
     alike = [run for run in failed if not set(run.proposed).isdisjoint(signatures)]
-    shared = set.intersection(*(set(map(without_variant, run.faults)) for run in alike))
+    faults_in_every_run = set.intersection(
+        *(set(map(without_variant, run.faults)) for run in alike)
+    )
 
-    needed: set[str] = set()
+    faults_kept_by_shrinking: set[str] = set()
     for other in groups:
         if other.is_fully_shrunk and other.first in alike:
-            needed.update(map(without_variant, other.fault_kinds or ()))
-    return suggest_entry(signatures, [tasks[run.task] for run in members], shared, needed)
+            faults_kept_by_shrinking.update(map(without_variant, other.fault_kinds or ()))
+    return suggest_entry(
+        signatures,
+        [tasks[run.task] for run in members],
+        faults_in_every_run,
+        faults_kept_by_shrinking,
+    )
 
 
 def _truncate_steps(steps: tuple[str, ...]) -> tuple[str, ...]:

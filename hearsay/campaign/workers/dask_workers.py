@@ -3,9 +3,9 @@
 Dask decides where a job is executed, and repeats it elsewhere if a worker is lost. Workers must see
 the run store under the same path, and must have the same code.
 
-Each job runs in a process of its own.
-A Dask worker outlives campaigns, has its own current directory, and works in threads.  A live run
-needs the user's code as it is today, the campaign's directory, and a main thread that may fork.
+A job with a live run gets a new process.  That is because a Dask worker has old imports, its own
+current directory, and only threads, while a live run needs today's code, the campaign's directory
+and a main thread.  Simulated runs and the canary run in the worker's thread.
 """
 
 from __future__ import annotations
@@ -30,27 +30,28 @@ from hearsay.campaign.workers.jobs import CanaryJob, Job, WorkerSettings
 from hearsay.system_under_test.programs.processes.parent import die_with_parent
 
 CONNECT_TIMEOUT_S: Final = 20
+"""The scheduler and its first worker must answer within this time; a guess."""
 _POLL_INTERVAL_S: Final = 0.25
 
 
 class DaskWorkers:
     """A pool made of all workers of a Dask scheduler, including those that join later.
 
-    Leaving the context cancels unfinished items, and stops the cluster if it was started here.
+    Leaving the context cancels unfinished jobs, and stops the cluster if it was started here.
     """
 
     def __init__(
         self,
         settings: WorkerSettings,
         scheduler: str | None,
-        jobs: int,
+        process_count: int,
         on_tick: Callable[[], None],
     ) -> None:
         """Connect to a scheduler, or start a cluster.
 
         Args:
-            scheduler: "tcp://host:port"; ``None`` starts a cluster of ``jobs`` processes here.
-            on_tick: Called several times a second while items are performed.
+            scheduler: "tcp://host:port"; ``None`` starts a cluster on this machine.
+            on_tick: Called several times a second while jobs are performed.
 
         Raises:
             EnvironmentFailure: There is no scheduler, or it has no workers.
@@ -61,7 +62,7 @@ class DaskWorkers:
         try:
             if scheduler is None:
                 self._cluster = LocalCluster(
-                    n_workers=jobs,
+                    n_workers=process_count,
                     threads_per_worker=1,
                     host="127.0.0.1",
                     dashboard_address=None,
@@ -87,14 +88,14 @@ class DaskWorkers:
         threads: dict[str, int] = self._client.nthreads()
         return max(1, sum(threads.values()))
 
-    def imap_unordered(self, items: Iterable[Job]) -> Iterator[tuple[Job, Record]]:
-        """Run the work items on the Dask workers, and yield (item, result) as each one finishes.
+    def imap_unordered(self, jobs: Iterable[Job]) -> Iterator[tuple[Job, Record]]:
+        """Run the jobs on the Dask workers, and yield (job, result) as each one finishes.
 
         Raises:
             EnvironmentFailure: A worker cannot work at all, for example because the directory of
                 the run store is missing on its machine.
         """
-        waiting = iter(items)
+        waiting = iter(jobs)
         in_flight = dict[Any, Job]()
         self._submit(waiting, in_flight)
         while in_flight:
@@ -107,10 +108,10 @@ class DaskWorkers:
             self._on_tick()
 
     def _submit(self, waiting: Iterator[Job], in_flight: dict[Any, Job]) -> None:
-        # No item is queued: whether it fits the time limit is decided when it is taken.
+        # No job is queued: whether it fits the time limit is decided when it is taken.
         for job in islice(waiting, max(0, self.count - len(in_flight))):
-            # ``pure=True`` would make Dask answer a repeated item from its cache.
-            future = self._client.submit(run_job_in_subprocess, self._settings, job, pure=False)
+            # ``pure=True`` would make Dask answer a repeated job from its cache.
+            future = self._client.submit(run_job_on_worker, self._settings, job, pure=False)
             in_flight[future] = job
 
     def _result_of(self, job: Job, future: Any) -> Record:
@@ -121,7 +122,7 @@ class DaskWorkers:
                 record: Record = future.result()
                 return record
             case KilledWorker() as lost:
-                # Dask tried the item on several workers, and each of them died.
+                # Dask tried the job on several workers, and each of them died.
                 return failure_record(job, str(lost), 0.0)
             case error:
                 raise error
@@ -131,7 +132,7 @@ class DaskWorkers:
             self._cluster.close()
 
 
-def run_job_in_subprocess(settings: WorkerSettings, job: Job) -> Record:
+def run_job_on_worker(settings: WorkerSettings, job: Job) -> Record:
     """Do what ``run_job`` does; for a live run in a new process, within its time-out."""
     if isinstance(job, CanaryJob) or not job.task.live:
         return run_job(settings, job)

@@ -15,6 +15,7 @@ from hearsay.campaign.workers.job_runner import failure_record, run_job
 from hearsay.campaign.workers.jobs import Job, WorkerSettings
 from hearsay.worlds.pool import Pool
 
+# These three numbers are guesses.
 _LOAD_WINDOW_S: Final = 3.0
 _IDLE_SHARE_MIN: Final = 0.35
 """Another run begins if the cores were idle for this share of the last ``_LOAD_WINDOW_S``."""
@@ -23,25 +24,25 @@ _THROTTLED_SHARE_MAX: Final = 0.1
 
 
 class LocalWorkers(Pool[Job, Record]):
-    """A pool of ``jobs`` worker processes.
+    """A pool of worker processes.
 
-    A worker that dies or takes too long is replaced, and its item fails.
+    A worker that dies or takes too long is replaced, and its job fails.
 
     Leaving the context ends the workers and whatever they started.
     """
 
     def __init__(
-        self, settings: WorkerSettings, jobs: int, on_tick: Callable[[], None], *, extra: int = 0
+        self, settings: WorkerSettings, count: int, on_tick: Callable[[], None], *, extra: int = 0
     ) -> None:
-        """Start the workers; ``extra`` of them get an item only while cores are idle."""
-        self.count = jobs
+        """Start ``count`` workers; ``extra`` of them get a job only while cores are idle."""
+        self.count = count
         super().__init__(
             partial(run_job, settings),
-            jobs,
+            count,
             on_worker_death=lambda job, ended: failure_record(job, str(ended), 0.0),
             timeout_s=settings.budget.timeout_s,
             on_tick=on_tick,
-            has_capacity=_LoadLimiter(jobs - extra).has_capacity if extra else lambda _: True,
+            has_capacity=_LoadLimiter(count - extra).admit_run if extra else lambda _: True,
         )
 
 
@@ -60,13 +61,13 @@ def _sample_load() -> _LoadSample:
 class _LoadLimiter:
     """Lets more live runs begin, one by one, for as long as they leave the cores partly idle."""
 
-    def __init__(self, jobs_min: int) -> None:
-        self._jobs_min = jobs_min
+    def __init__(self, always_admitted: int) -> None:
+        self._always_admitted = always_admitted
         self._last = _sample_load()
 
-    def has_capacity(self, busy: int) -> bool:
+    def admit_run(self, busy: int) -> bool:
         """Return whether one more run may begin.  This may also restart the measurement."""
-        if busy < self._jobs_min:
+        if busy < self._always_admitted:
             self._last = _sample_load()  # The load must be measured with this run, too.
             return True
         if monotonic_seconds() - self._last.time_s < _LOAD_WINDOW_S:

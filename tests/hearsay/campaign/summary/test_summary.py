@@ -283,7 +283,7 @@ def test_an_unfinished_shrinking_names_the_command_that_goes_on(
     unfinished = render(summary(failing(0), replace(shrunk(0), is_unfinished=True)))
     assert "Time ran out" in unfinished
     assert "hearsay shrink register/0-shrunk" in unfinished
-    beside_known = replace(failing(0), signatures={"a: b": "a: b", "raft: two leaders": "c: d"})
+    beside_known = replace(failing(0), signatures=("a: b", "raft: two leaders"))
     not_begun = render(summary(beside_known))
     assert "too little time" in not_begun
     assert "hearsay shrink register/0 --anomaly " in not_begun
