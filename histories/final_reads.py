@@ -6,10 +6,8 @@ from collections.abc import Iterable, Iterator
 
 from hearsay.histories.calls.call import (
     Call,
-    Dequeue,
     MicroOp,
     Ok,
-    Poll,
     Read,
     Txn,
     Value,
@@ -80,25 +78,3 @@ def values_read(op: Op) -> Iterator[tuple[str, Value]]:
     steps = steps_of(op.call)
     if isinstance(op.outcome, Ok) and all(isinstance(step, Read) for step in steps):
         yield from zip((step.key for step in steps), op.outcome.values, strict=True)
-
-
-def reading_positions(step: Call, answer: Value, ops: range) -> tuple[int | None, int | None]:
-    """Return where ``step`` found the end of a queue or a log, and up to where it delivered.
-
-    Either is ``None`` if the answer does not show it.  Positions are offsets in a log, and in a
-    queue the numbers of operations: ``ops`` are those that began meanwhile, its own the first.
-
-    For example, a poll from offset 5 that gets the offsets 5 to 7 gives ``(None, 7)``. If it gets
-    nothing, it has found the end of the log, and gives ``(5, None)``.
-    """
-    match step, answer:
-        case Dequeue(), None:  # The queue was empty.
-            return ops.stop, None
-        case Dequeue(), _:
-            return None, ops.start
-        case Poll(), (*_, int() as last_offset, _):
-            return None, last_offset
-        case Poll(start=start), _:  # It got no message.
-            return start, None
-        case _:
-            return None, None

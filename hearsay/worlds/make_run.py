@@ -40,7 +40,7 @@ def make_run(
     """
     run: RunDirectory | None = None
 
-    def create_run(final: Plan, clock_origin_ns: int, simulation: object) -> RunDirectory:
+    def create_run(final: Plan, /, *, clock_origin_ns: int, simulation: object) -> RunDirectory:
         nonlocal run
         arguments = () if campaign else tuple(sys.argv[1:])
         record = new_record(

@@ -10,7 +10,7 @@ import math
 from collections.abc import Callable, Collection, Mapping
 from contextlib import AbstractContextManager, nullcontext
 from dataclasses import dataclass, field
-from typing import Any, Final, NamedTuple, Protocol, TypeAlias, TypeVar
+from typing import Any, Final, NamedTuple, Protocol, TypeVar
 
 from hearsay.analysis.checks import Evidence
 from hearsay.analysis.progress import CHECK_SECONDS, CheckProgress
@@ -39,9 +39,10 @@ P_contra = TypeVar("P_contra", bound=Plan, contravariant=True)
 RANDOM: Final = "random"
 """The explorer that leaves a simulated run as its seed chose it."""
 
-CreateRun: TypeAlias = Callable[[Plan, int, object], RunDirectory]
-"""Creates a run's directory, from its plan and the ``clock_origin_ns`` and ``world`` of its
-``RunRecord``."""
+
+class CreateRun(Protocol):
+    def __call__(self, plan: Plan, /, *, clock_origin_ns: int, simulation: object) -> RunDirectory:
+        """Create a run's directory; ``simulation`` has the simulator's settings, if it is one."""
 
 
 class PlanExecutor(Protocol[P_contra]):
@@ -96,7 +97,7 @@ class Execution:
     incomplete: Incomplete | None = None
 
 
-class _NullWatcher:
+class _SilentDriverWatcher:
     def on_event(self, event: Event) -> None: ...
 
     def enter_phase(self, phase: Phase, deadline: Nanos) -> None: ...
@@ -110,10 +111,11 @@ class RunWatcher:
     ) -> AbstractContextManager[Watcher]:
         """Return the context in which the nodes run as processes.
 
-        ``now`` returns the time of the run, and ``notes`` say what it leaves out.
+        It gives the ``Watcher`` to which the driver reports events.  ``now`` returns the time of
+        the run, and ``notes`` tell the user what this run leaves out.
         """
         del options, run, now, notes
-        return nullcontext(_NullWatcher())
+        return nullcontext(_SilentDriverWatcher())
 
     def simulating(self) -> AbstractContextManager[None]:
         """Return the context in which the nodes run inside this process."""
@@ -127,7 +129,7 @@ class RunWatcher:
         """Note that Ctrl-C came before the verdict was stored."""
 
     def on_result(self, run: RunResult) -> None:
-        """Raise ``UserCodeFailed`` or ``KeyboardInterrupt`` if either has ended the run early."""
+        """Take the stored result.  By default, raise the error that has ended the run early."""
         if run.incomplete is None:
             return
         if run.incomplete.kind is EarlyEnd.USER_ERROR:
@@ -179,7 +181,7 @@ class Shrunk:
         run: The smallest run that failed, which is stored; ``None`` if none did.
         problem: Why there is no smaller run, such as "it did not fail again in 5 trials"; or "".
         advice: What the user can do about that problem.
-        is_reproduced: True if the original fails in every replay, although nothing smaller does.
+        original_always_fails: True if it fails in every replay, although nothing smaller does.
         trials: The number of runs that the search made.
         size: The size of ``run``, such as "5 steps, 3 nodes".
         failure_rate: How often it fails, such as "fails in 4 of 5 runs".
@@ -194,7 +196,7 @@ class Shrunk:
     run: RunResult | None = None
     problem: str = ""
     advice: str = ""
-    is_reproduced: bool = False
+    original_always_fails: bool = False
     trials: int = 0
     size: str = ""
     failure_rate: str = "fails in every replay"
@@ -237,7 +239,8 @@ class Bug(Protocol):
     @property
     def summary(self) -> str: ...
 
-    def docstring_part(self, part: str) -> str: ...
+    def docstring_part(self, part: str) -> str:
+        """Return the part of its description that has this label, such as "Mechanism"; or ""."""
 
 
 class Simulated(System):

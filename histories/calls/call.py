@@ -30,14 +30,17 @@ Both calls otherwise answer with scalars, so no real answer equals it.
 """
 
 
-class _Default:
-    """The value of an attribute that a class of calls neither declares nor has as a field."""
+class _InstanceDefault:
+    """A default that instances see, but the class does not.
+
+    With a plain ``key = ""`` in ``Call``, a user's field ``key: str`` would get "" as its default.
+    """
 
     def __init__(self, value: object) -> None:
         self._value = value
 
     def __get__(self, call: object, kind: type) -> object:
-        if call is None:  # Else ``dataclass`` would take the value for the default of a field.
+        if call is None:  # It is asked of the class.
             raise AttributeError(kind.__name__)
         return self._value
 
@@ -84,7 +87,7 @@ class Call:
         def read_only(self) -> bool: ...
 
     else:
-        key, read_only = _Default(""), _Default(False)
+        key, read_only = _InstanceDefault(""), _InstanceDefault(False)
 
 
 class StoredCall(Struct, Call, frozen=True):
@@ -384,6 +387,15 @@ def written_value(call: Call) -> Value:
     return value
 
 
+# These are tables, because they are used for every operation and ``match`` is slow on structs.
+STEPS_WITH_ANSWER: Final = frozenset({Read, Scan, Send, Poll, ListCommitted})
+_ANSWER_COUNTS: Final[Mapping[type[Call], tuple[int, ...]]] = {
+    **dict.fromkeys((Read, CompareAndSet, Remove, Contains, GenerateId), (1,)),
+    **dict.fromkeys((Write, Append, Add, Enqueue, Release, Transfer), (0,)),
+    **dict.fromkeys((Dequeue, Increment, Acquire, Put), (0, 1)),
+}
+
+
 def is_valid_answer_count(call: Call, count: int) -> bool:
     """Return whether ``count`` is a valid number of values for an ``Ok`` outcome of ``call``."""
     if type(call) is Txn:
@@ -420,21 +432,15 @@ def item_steps(call: Call, outcome: Outcome) -> Iterator[tuple[Call | MicroOp, V
     A call that is no transaction is its own only step.  The answer is ``None`` if there is none.
     """
     if type(call) is not Txn:
-        yield call, next(iter(outcome.values if type(outcome) is Ok else ()), None)
+        answers = outcome.values if type(outcome) is Ok else ()
+        yield call, answers[0] if answers else None
+        return
+
     for step, answer in answered_steps(call, outcome):
         if type(step) is Scan:
             yield from ((Read(key), value) for key, value in rows_of(answer))
         else:
             yield step, answer
-
-
-# What runs for every operation looks types up, since ``match`` is slow on structs.
-STEPS_WITH_ANSWER: Final = frozenset({Read, Scan, Send, Poll, ListCommitted})
-_ANSWER_COUNTS: Final[Mapping[type[Call], tuple[int, ...]]] = {
-    **dict.fromkeys((Read, CompareAndSet, Remove, Contains, GenerateId), (1,)),
-    **dict.fromkeys((Write, Append, Add, Enqueue, Release, Transfer), (0,)),
-    **dict.fromkeys((Dequeue, Increment, Acquire, Put), (0, 1)),
-}
 
 
 def observes(call: Call, outcome: Outcome) -> bool:
@@ -448,16 +454,18 @@ def observes(call: Call, outcome: Outcome) -> bool:
     if not isinstance(outcome, Ok):
         return False
     match call:
-        case CompareAndSet() | Acquire():
+        case CompareAndSet() | Acquire():  # These show the state even without a value.
             return True
         case _ if not outcome.values:
             return False
         case Read() | Txn() | Dequeue() | Increment() | GenerateId():
             return any(map(_is_nonempty, outcome.values))
         case Contains() | Remove():
-            blank = (*EMPTY_VALUES, UNREPORTED)
-            return any(value is not False and value not in blank for value in outcome.values)
-        case Put():
+            uninformative = (*EMPTY_VALUES, UNREPORTED)
+            return any(
+                value is not False and value not in uninformative for value in outcome.values
+            )
+        case Put():  # It has said whether the versions matched.
             return True
         case Write() | Append() | Add() | Enqueue() | Release() | Transfer():
             return False
@@ -534,7 +542,9 @@ class _VariadicMeta(StructMeta):
             return _construct(self, values)
         if fields.get("version") is None:
             fields["version"] = UNSET  # Journals leave that out, but would write ``None``.
-        return _construct(self, values, **fields) if values else _construct(self, **fields)
+        if values:  # Otherwise they may be among the keywords, as ``to_json`` passes them.
+            fields["values"] = values
+        return _construct(self, **fields)
 
     @property
     def __signature__(self) -> Signature:
@@ -600,7 +610,10 @@ class Code(Enum):
     CLIENT_GONE = "client gone"
     """The client program was replaced, or ended after another client had started it."""
     TOOK_EFFECT = "took effect"
-    """No answer came, but others read the effect.  ``partial`` has the answer that follows."""
+    """No answer came, but others have read its effect, so it has committed.
+
+    ``partial`` has the answers that can be deduced: an insert must have found its key absent.
+    """
 
 
 class _Unanswered(Struct, frozen=True, gc=False, omit_defaults=True, repr_omit_defaults=True):

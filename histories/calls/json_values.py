@@ -39,6 +39,8 @@ _STOCK: Final = frozenset(get_args(StockCall))
 def to_json(value: Any) -> Any:
     """Return a value, a call, or a struct that holds such, in a form that msgspec encodes exactly.
 
+    A value that needs no translation is returned itself, so ``is`` tells whether it has changed.
+
     Raises:
         UnsupportedValue: Some part of it cannot be recorded.
     """
@@ -56,10 +58,9 @@ def to_json(value: Any) -> Any:
     match value:
         case Struct() if not isinstance(value, StoredCall):
             parts = structs.astuple(value)
-            # A value that needs no translation comes back as the same object.
-            if (written := to_json(parts)) is parts:
+            if (translated := to_json(parts)) is parts:
                 return value
-            return type(value)(**dict(zip(value.__struct_fields__, written, strict=True)))
+            return type(value)(**dict(zip(value.__struct_fields__, translated, strict=True)))
         case Call():
             fields = {name: to_json(part) for name, part in fields_of(value).items()}
             return {"f": function_of(value), "fields": fields}
@@ -90,8 +91,8 @@ def convert(data: Any, kind: Any) -> Any:
 
 def _each_to_json(parts: Any) -> Any:
     """Translate each part; return ``parts`` itself if none has changed."""
-    written = list(map(to_json, parts))
-    return parts if all(map(is_, written, parts)) else written
+    translated = list(map(to_json, parts))
+    return parts if all(map(is_, translated, parts)) else translated
 
 
 def _encode_tagged(value: Any) -> Any:
@@ -137,7 +138,7 @@ def _with_placeholders(data: Any) -> Any:
     and a user's call becomes a read of the key "". ``_restore_values`` undoes this.
     """
     match data:
-        case {"f": str(), "fields": dict()} if "key" not in data:
+        case {"f": str(), "fields": dict()} if _is_user_call(data):
             return {"f": "read", "key": ""}
         case {"type": "ok", "values": list()}:
             return {**data, "values": []}
@@ -153,28 +154,34 @@ def _with_placeholders(data: Any) -> Any:
             return data
 
 
+def _is_user_call(data: Any) -> bool:
+    return "key" not in data  # Every stock call has a key.
+
+
 def _restore_values(checked: Any, data: Any) -> Any:
     """Replace the stand-ins in ``checked`` by what the original ``data`` has in their place."""
     match checked:
-        case Call() if "key" not in data:  # A user's call; every stock call has a key.
+        case Call() if _is_user_call(data):
             fields = freeze({k: _decode_tagged(v) for k, v in data["fields"].items()})
             return StoredCall(data["f"], fields, data.get("read_only") is True)
         case Ok():
             return Ok(*map(from_json, data.get("values", ())), version=checked.version)
         case Txn(key=key, micro=micro):
-            if any("key" not in step for step in data["micro"]):
+            if any(map(_is_user_call, data["micro"])):
                 raise ValueError("a step of a transaction must be a stock call")
             return Txn(key, tuple(map(_restore_values, micro, data["micro"])))
         case tuple():
             return tuple(map(_restore_values, checked, data))
         case Struct():
             names = (name for name in checked.__struct_fields__ if name in data)
-            return structs.replace(checked, **{name: _field(checked, name, data) for name in names})
+            return structs.replace(
+                checked, **{name: _restore_field(checked, name, data) for name in names}
+            )
         case _:
             return checked
 
 
-def _field(checked: Struct, name: str, data: Any) -> Any:
+def _restore_field(checked: Struct, name: str, data: Any) -> Any:
     if name in VALUE_FIELDS:
         return from_json(data[name])
     return _restore_values(getattr(checked, name), data[name])

@@ -9,7 +9,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 from copy import copy
 from itertools import chain
-from typing import Any
+from typing import Any, Final
 
 from msgspec import Struct
 from msgspec.structs import replace
@@ -29,9 +29,15 @@ from hearsay.histories.calls.call import (
 )
 from hearsay.histories.calls.values import set_fields
 
+_AFTER_ALL_KEYS: Final = "~"
+"""The last printable character of ASCII.  A scan misses the keys that begin with a later one."""
+
 
 def keys_of(call: Call) -> Sequence[str]:
-    """Return the keys of the objects that a call involves: its own, or those of its steps."""
+    """Return the keys of the objects that a call involves: its own, or those of its steps.
+
+    A scan has a range and no key, so it is left out.
+    """
     match call:
         case Txn(micro=micro):
             return [step.key for step in micro if type(step) is not Scan]
@@ -49,12 +55,14 @@ def with_prefix(call: Call, prefix: str) -> Call:
             return Txn(prefix + key, steps)
         case Scan(key=key, end=end):
             # Other runs have other prefixes, so a range without an end must get one.
-            return replace(call, key=prefix + key, end=prefix + ("~" if end is None else end))
+            return replace(
+                call, key=prefix + key, end=prefix + (_AFTER_ALL_KEYS if end is None else end)
+            )
         case Transfer(key=key, source=source, target=target, amount=amount):
             return Transfer(prefix + key, prefix + source, prefix + target, amount)
-        case Struct():
+        case Struct():  # Any other stock call.
             return replace(call, key=prefix + call.key)
-        case _ if isinstance(fields_of(call).get("key"), str):
+        case _ if isinstance(fields_of(call).get("key"), str):  # A user's call.
             return set_fields(copy(call), {"key": prefix + call.key})
         case _:
             return call

@@ -67,7 +67,7 @@ def kind_of(call: Call) -> str:
 
 
 def keys_served(call: Call) -> Iterator[tuple[str, bool]]:
-    """Yield each key at which a healthy system serves ``call``, and whether the call reads it."""
+    """Yield the keys of ``call`` that a healed system must serve, and whether it reads each."""
     for step in steps_of(call):
         if type(step) in (Acquire, Release):
             continue  # A lock may stay held because its release was lost.
@@ -88,7 +88,7 @@ def did_not_swap(op: Op) -> bool:
 
 def _changed_nothing(call: Call, outcome: Ok) -> bool:
     if type(call) is CompareAndSet:
-        found = outcome.values
+        found = outcome.values  # An answer of another shape shows no swap, either.
         return len(found) != 1 or not strict_equal(found[0], call.expected)
     if type(call) is Transfer:
         return not call.amount

@@ -29,6 +29,7 @@ from hearsay.histories.errors import UnsupportedValue
 _ATOMS: Final = frozenset({int, str, bool, bytes, type(None)})
 _INT: Final = frozenset({int})
 _DEPTH_MAX: Final = 64
+"""A value that is nested deeper is refused, since it probably holds itself; a guess."""
 _CALL_HINT: Final = (
     "a call is an instance of a @dataclass(frozen=True) that inherits from hearsay.Call"
 )
@@ -127,7 +128,7 @@ def freeze_outcome(outcome: Ok) -> Ok:
 
 
 def unpack_answers(call: Call, outcome: Ok) -> Ok | None:
-    """Return ``Ok(a, b)`` for the frozen ``Ok((a, b))``, if ``call`` has that many answers."""
+    """If a client wrote ``Ok((a, b))`` where ``call`` may need ``Ok(a, b)``, return the latter."""
     match outcome.values:
         case (tuple() as values,) if is_valid_answer_count(call, len(values)):
             return Ok(*values)
@@ -143,8 +144,9 @@ def unpacking_hint(intended: Ok) -> str:
 def call_class_error(kind: type[Call]) -> str | None:
     """Return what keeps ``kind`` from being a user's call, if anything."""
     # A subclass inherits the mark of a dataclass, but its own fields need the decorator.
-    is_undecorated = "__dataclass_params__" not in vars(kind) and kind.__annotations__
-    if is_undecorated or not dataclasses.is_dataclass(kind):
+    declares_fields = bool(kind.__annotations__)
+    is_decorated = "__dataclass_params__" in vars(kind)
+    if (declares_fields and not is_decorated) or not dataclasses.is_dataclass(kind):
         return "is not a dataclass"
     return None if kind.__dataclass_params__.frozen else "is not frozen"
 
@@ -156,27 +158,29 @@ def set_fields(call: Call, fields: Mapping[str, Value]) -> Call:
     return call
 
 
-def _freeze(value: Any, depth: int) -> Any:
+def _freeze(value: Any, levels_left: int) -> Any:
     if type(value) in _ATOMS:
         return value
-    if not depth:
+    if not levels_left:
         raise UnsupportedValue(f"a value must not be nested more than {_DEPTH_MAX} deep")
-    depth -= 1
+    levels_left -= 1
     match value:
         case tuple() | list():
             if _ATOMS.issuperset(map(type, value)):
                 return tuple(value)
-            return tuple(_freeze(part, depth) for part in value)
+            return tuple(_freeze(part, levels_left) for part in value)
         case float() if not math.isnan(value):
             return float(value)
         case int() | str() | bytes() | bytearray() | memoryview():
             return _plain_scalar(value)
         case Mapping():
-            return FrozenDict((_freeze(k, depth), _freeze(v, depth)) for k, v in value.items())
+            return FrozenDict(
+                (_freeze(k, levels_left), _freeze(v, levels_left)) for k, v in value.items()
+            )
         case Set():
-            return frozenset(_freeze(part, depth) for part in value)
+            return frozenset(_freeze(part, levels_left) for part in value)
         case _ if type(value).__module__ == "numpy" and hasattr(value, "tolist"):
-            return _freeze(value.tolist(), depth)
+            return _freeze(value.tolist(), levels_left)
         case _:
             raise UnsupportedValue(
                 f"{value!r:.60} cannot be recorded: use None, a bool, a number, a string, bytes,"
@@ -212,7 +216,8 @@ def value_key(value: object) -> Hashable:
 def fast_value_key(value: Any) -> Hashable:
     """Return a key that compares like ``value_key``, but cannot be turned back into a value.
 
-    Most values are ints or tuples of ints. These stand for themselves, as no ``value_key`` does.
+    Most values are ints or tuples of ints. Such a value is its own key.  That is safe, because
+    ``value_key`` never returns one of these.
     """
     kind = type(value)
     return value if kind is int or (kind is tuple and are_ints(value)) else value_key(value)

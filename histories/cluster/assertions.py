@@ -25,8 +25,10 @@ a test program to ``n0.test.2.assertions``.
 """
 
 DETAILS_MAX_CHARS: Final = 2_000
+"""The journal keeps this much of the details of a failed assertion; a guess."""
 
 _BANNER: Final = re.compile(rf'[^{{\n]*/n\d+(\.\w+)?\.\d+{re.escape(ASSERTIONS_SUFFIX)}"')
+"""Matches a line that ends like ``/nodes/n0.2.assertions"``, unless it has a brace, as JSON has."""
 
 
 class Location(Struct, frozen=True, kw_only=True):
@@ -101,14 +103,17 @@ def parse_assertion(line: bytes) -> Assertion | None:
     text = line.lstrip(b"\0").decode(errors="replace").strip()
     try:
         record = json.loads(text or "{}")  # Unlike msgspec, this accepts NaN among the details.
-        # A lone surrogate could not be written to the journal.
-        record = json.loads(json.dumps(record, ensure_ascii=False).encode(errors="replace"))
-        assertion = msgspec.convert(record, _Record).antithesis_assert
+        assertion = msgspec.convert(_without_lone_surrogates(record), _Record).antithesis_assert
     except (msgspec.ValidationError, RecursionError) as error:
         raise ValueError(str(error)) from error
     if assertion is None and '"assert_type"' in text:
         raise ValueError('an assertion must have the form {"antithesis_assert": {...}}')
     return assertion
+
+
+def _without_lone_surrogates(record: object) -> object:
+    """Replace the characters that UTF-8 cannot encode, and so the journal cannot hold."""
+    return json.loads(json.dumps(record, ensure_ascii=False).encode(errors="replace"))
 
 
 def is_sdk_banner(line: str) -> bool:

@@ -31,7 +31,9 @@ def connected_nodes(
         if not remaining_cuts:
             return frozenset(rest)
         cut_counts = Counter(chain.from_iterable(remaining_cuts))
-        rest.remove(max(cut_counts, key=lambda node: (cut_counts[node], node != prefer, node)))
+        most_cuts = max(cut_counts.values())
+        worst = {node for node, count in cut_counts.items() if count == most_cuts}
+        rest.remove(max(worst - {prefer} or worst))  # The name only makes this deterministic.
 
 
 def quorum_nodes(
@@ -87,7 +89,10 @@ def deposed_side(fault: FaultBegan, roles: Roles) -> frozenset[str]:
     A cut in one direction counts.  A bridge cuts nobody off, since each node reaches a majority.
     """
     side = frozenset(node for node in roles.nodes if _would_depose(node, fault, roles))
-    if side in roles.groups:  # In a pair, either node could take over from the other.
+    # Suppose that the link between a primary n0 and its standby n1 is cut.  Each would be deposed
+    # if it led, so ``side`` has both.  But only the real leader is cut off, if that is known.
+    is_split_pair = side in roles.groups
+    if is_split_pair:
         return side & {fault.leader}
     if fault.leader is None or fault.leader in side:
         return side
@@ -101,7 +106,8 @@ def _would_depose(leader: str, fault: FaultBegan, roles: Roles) -> bool:
         # A standby takes over by itself, so only the other roles need their majorities.
         (standby,) = group - {leader}
         rest = connected_nodes([fault], roles.nodes, prefer=standby)
-        return leader not in rest and roles.has_majority(rest | {leader})
+        with_whole_pair = rest | {leader}
+        return leader not in rest and roles.has_majority(with_whole_pair)
 
     rest = connected_nodes([fault], roles.nodes, prefer=leader)
     return leader not in rest and roles.has_majority(rest)

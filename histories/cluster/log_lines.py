@@ -13,8 +13,9 @@ import msgspec
 from hearsay.histories.cluster.assertions import is_sdk_banner
 
 _TAIL_LINES: Final = 5
-"""A program may log some more lines while it shuts down; an older complaint was not fatal."""
-_CHARACTERS_MAX: Final = 200
+"""The fatal line is among this many last ones, as a program logs while it ends; a guess."""
+_NORMALIZED_CHARS_MAX: Final = 200
+"""Two lines count as the same if they agree in this many characters; a guess."""
 
 _ESCAPE: Final = re.compile(
     r"\x1b\[[0-?]*[ -/]*[@-~]"  # Colours, and movements of the cursor.
@@ -29,12 +30,15 @@ _STACK_TRACE: Final = re.compile(
     r"|(Current t|T)hread 0x\w+ .*\(most recent|Extension modules: "  # Its faulthandler
     r"|hearsay: "  # Not the program's at all.
 )
+# Rust prints "panicked at src/x.rs:3:5:", and its message in the next line, which we prefer.
 _FATAL: Final = re.compile(r"(?i:panic(?!ked at \S+:$)|fatal|critical|assert|exception)|Error\b")
 _VARYING: Final = re.compile(
     r"(?<![\w/])/[^\s'\":,)]+"  # An absolute path.
     r"|[\w-]*\d[\w-]*"  # A number, or a word with one: n0, k17, 0x7f3a, 20ms.
     r"|\b(Mon|Tue|Wed|Thu|Fri|Sat|Sun|Jan|Feb|Mar|Apr|May|Jun|Jul|Aug|Sep|Oct|Nov|Dec|AM|PM)\b"
 )
+_ADJACENT_PLACEHOLDERS: Final = re.compile(r"#([^\w#]{0,3}#)+")
+"""Matches "#:#:# #", which is what remains of a time and a node's name."""
 _FRAME: Final = re.compile(
     r'\s*File ".*", line \d+,? in (\S+)$'  # Python
     r"|\s+at (?:async |new )?(?:\S+/)?([\w$.<>]+) ?\("  # Java, Node.js, .NET
@@ -150,8 +154,8 @@ def normalize_line(line: str) -> str:
     "12:00:01 n2: no entry 0x1f in /data/log" becomes "#: no entry # in #".
     """
     text = _VARYING.sub("#", line)
-    text = re.sub(r"#([^\w#]{0,3}#)+", "#", " ".join(text.split()))
-    return "".join(filter(str.isprintable, text))[:_CHARACTERS_MAX].strip()
+    text = _ADJACENT_PLACEHOLDERS.sub("#", " ".join(text.split()))
+    return "".join(filter(str.isprintable, text))[:_NORMALIZED_CHARS_MAX].strip()
 
 
 def _has_fatal_keyword(line: str) -> bool:

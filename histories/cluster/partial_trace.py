@@ -107,13 +107,19 @@ def to_node_event(step: PartialEvent) -> NodeEvent | None:
     if step.at is None:
         return None
     kind = EVENT_TYPES[step.type]
-    fields = {name: getattr(step, name) for name in kind.__struct_fields__}
-    given = {name: value for name, value in fields.items() if value is not None}
-    defaults: dict[str, int | None] = {"vote": None, "leader_term": None}
-    if "index" in fields:
-        defaults["term"] = 0
-    hidden = {name: 0 for name in fields if name.endswith("digest")}
+    values: dict[str, object] = {"vote": None, "leader_term": None}
+    is_about_entry = "index" in kind.__struct_fields__
+    if is_about_entry:
+        values["term"] = 0
+
+    for name in kind.__struct_fields__:
+        if name.endswith("digest"):
+            values[name] = 0
+        elif (given := getattr(step, name)) is not None:
+            values[name] = given
+    values["at"] = int(step.at)
+
     try:
-        return msgspec.convert(defaults | given | hidden | {"at": int(step.at)}, kind)
+        return msgspec.convert(values, kind)
     except msgspec.ValidationError:
         return None

@@ -9,15 +9,17 @@ from typing import Final, NamedTuple
 
 from hearsay.histories.cluster.log_lines import is_library_frame, message_of, stack_of
 
+# These three numbers are guesses.
 _TRACE_LINES_MAX: Final = 200
+"""A trace is followed for at most this many lines."""
 _INNERMOST_LINES: Final = 16
-"""The end of most traces is hard to recognize, but their innermost frames come first."""
+"""The location is sought in this many lines after an error, since a trace's end is unclear."""
 _MESSAGE_LINES_MAX: Final = 5
 """The message of an exception may have this many lines, between its name and its first frame."""
 
 _PYTHON_HEAD: Final = re.compile(r"Traceback \(most recent call last\):")
 _PYTHON_ERROR: Final = re.compile(r"(?:[\w<>]+\.)*[A-Z]\w*[a-z]\w*(?:: |$)|\w+\.\w*error: ")
-_HEAD: Final = re.compile(
+_ERROR_FIRST_HEAD: Final = re.compile(
     r"^(?:panic|fatal error): |http: panic serving |^Fatal Python error: "  # Go, Python
     r"|^thread .* panicked at "  # Rust
     r"|^\*\* (?:exception |Reason for termination|\(\w[\w.]*\) )"  # Erlang, Elixir
@@ -59,36 +61,47 @@ def stack_traces(lines: Sequence[str]) -> Iterator[StackTrace]:
     """Yield the stack traces among the ``lines`` of a log, also those inside lines of JSON."""
     for index, line in enumerate(lines):
         if line.startswith("{") and "\\n" in line and (stack := stack_of(line).splitlines()):
-            # A line of JSON has the whole trace in one field.
-            plain = StackTrace(line=0, error=message_of(line), location=_location(stack))
-            yield next(stack_traces(stack), plain)._replace(line=index + 1)
+            yield _json_trace(line, stack)._replace(line=index + 1)
         elif _PYTHON_HEAD.search(line):
-            rest = lines[index + 1 : index + _TRACE_LINES_MAX]
-            # Other threads may have written lines in between.
-            frames = list(takewhile(lambda later: not _PYTHON_ERROR.match(later), rest))
-            error = rest[len(frames)] if len(frames) < len(rest) else line
-            yield StackTrace(index + 1, error.strip(), _location(frames[::-1]))
-        elif _HEAD.search(line):
-            trace = lines[index : index + _INNERMOST_LINES]
-            message = trace[: 2 if _CONTINUED.search(line) else 1]
-            yield StackTrace(index + 1, " ".join(" ".join(message).split()), _location(trace))
-        elif _AT_FRAME.match(line):
-            head = _exception_before(lines, index)
-            if head < 0:
-                continue
+            yield _python_trace(lines, index)
+        elif _ERROR_FIRST_HEAD.search(line):
+            yield _error_first_trace(lines, index)
+        elif _AT_FRAME.match(line) and (head := _exception_before(lines, index)) is not None:
             frames = list(takewhile(_AT_FRAME.match, lines[index : index + _TRACE_LINES_MAX]))
             yield StackTrace(head + 1, lines[head].strip(), _location(frames))
 
 
-def _exception_before(lines: Sequence[str], frame: int) -> int:
-    """Return the index of the exception whose first frame is at ``frame``; -1 if there is none."""
-    for index in range(frame - 1, max(frame - 1 - _MESSAGE_LINES_MAX, -1), -1):
+def _json_trace(line: str, stack: Sequence[str]) -> StackTrace:
+    """Return the trace of a line of JSON, which has the whole ``stack`` in one field."""
+    fallback = StackTrace(line=1, error=message_of(line), location=_location(stack))
+    return next(stack_traces(stack), fallback)
+
+
+def _python_trace(lines: Sequence[str], head: int) -> StackTrace:
+    """Read a trace that begins with "Traceback", and ends with its innermost frame and error."""
+    rest = lines[head + 1 : head + _TRACE_LINES_MAX]
+    # Other threads may have written lines in between.
+    frames = list(takewhile(lambda later: not _PYTHON_ERROR.match(later), rest))
+    error = rest[len(frames)] if len(frames) < len(rest) else lines[head]
+    return StackTrace(head + 1, error.strip(), _location(frames[::-1]))
+
+
+def _error_first_trace(lines: Sequence[str], head: int) -> StackTrace:
+    trace = lines[head : head + _INNERMOST_LINES]
+    message_lines = trace[:2] if _CONTINUED.search(lines[head]) else trace[:1]
+    words = " ".join(message_lines).split()
+    return StackTrace(head + 1, " ".join(words), _location(trace))
+
+
+def _exception_before(lines: Sequence[str], frame: int) -> int | None:
+    """Return the index of the exception whose first frame is at ``frame``, if there is one."""
+    for index in reversed(range(max(frame - _MESSAGE_LINES_MAX, 0), frame)):
         line = lines[index].lstrip()
         if _AT_FRAME.match(lines[index]) or line.startswith(("Caused by:", "Suppressed:")):
             break  # The frame continues a trace that has been found already.
         if _EXCEPTION.search(line):
             return index
-    return -1
+    return None
 
 
 def _location(frames: Sequence[str]) -> str:

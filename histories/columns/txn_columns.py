@@ -8,6 +8,10 @@ Suppose that one transaction appends 5 to x, and that a second one appends 6 and
     argument      [0, 1, NO_VERSION]        the version that each step writes
     seen_offset   [0, 0, 0, 2]              each step's part of ``seen``
     seen          [0, 1]
+
+The initial state has no version, so a read of it sees nothing.  But if the register y begins as 0,
+and some transaction writes 0 again, that version is ``reset[y]``.  Every read of 0 then counts as a
+read of that version.
 """
 
 from __future__ import annotations
@@ -79,8 +83,7 @@ class TxnColumns:
         argument: Shape (m,), the version that a write makes, ``NO_VERSION`` for a read.
         seen_offset: Shape (m + 1,); micro-operation i saw the versions
             ``seen[seen_offset[i]:seen_offset[i + 1]]``: a list, one value, or nothing. The slice is
-            empty if the answer is unknown. It leaves out the initial state: the elements that a
-            list began with, or a register's initial value, unless that value is also in ``reset``.
+            empty if the answer is unknown. It leaves out the initial state (see above).
             A list that lacks its initial elements counts as one version, which nobody wrote.
         seen: The versions that all reads saw, concatenated; see ``seen_offset``.
         version_key: The index of each version's key.
@@ -144,7 +147,7 @@ def to_txn_columns(
     builder = _Builder(is_list_append, initial or {}, reads_of_scan)
     builder.add_ops(ops)
     argument = _as_int32(builder.argument)
-    seen_offset, seen = builder.seen()
+    seen_offset, seen = builder.seen_arrays()
     return TxnColumns(
         index=_as_int64(builder.index),
         invoked=_as_int64(builder.invoked),
@@ -187,14 +190,14 @@ class _Builder:
         self.values: list[Value] = []
         self._versions: list[dict[Hashable, int]] = []
         """For each key, the number of each of its versions, by ``fast_value_key``."""
-        self._read_at = array("q")
-        self._read = array("i")
+        self._register_read_steps = array("q")
+        self._register_read_versions = array("i")
         """The reads of registers: each one's index among all steps, and the version it saw.
 
         A read of the initial value saw ``NO_VERSION``, if no transaction had written it so far.
         """
-        self._seen: list[list[tuple[Value, ...]]] = []
-        self._seen_at: list[array[int]] = []
+        self._list_answers: list[list[tuple[Value, ...]]] = []
+        self._list_read_steps: list[array[int]] = []
         """The reads of lists, by key: the elements that each saw, and its index among all steps."""
 
     def add_ops(self, ops: Iterable[Op]) -> None:
@@ -239,15 +242,16 @@ class _Builder:
             if type(step) is Read:
                 argument.append(NO_VERSION)
                 if answers is not None and self._is_list_append:
-                    self._seen[key].append(_list_elements(next(answers), op))
-                    self._seen_at[key].append(len(key_column))
+                    self._list_answers[key].append(_list_elements(next(answers), op))
+                    self._list_read_steps[key].append(len(key_column))
                 elif answers is not None:
                     value = next(answers)
+                    # This is only a shortcut for an int that is known already.
                     version = self._versions[key].get(value) if type(value) is int else None
                     if version is None:
                         version = self._version_read(key, value)
-                    self._read.append(version)
-                    self._read_at.append(len(key_column))
+                    self._register_read_versions.append(version)
+                    self._register_read_steps.append(len(key_column))
             elif self._is_list_append and isinstance(step, Append):
                 argument.append(self._version(key, step.element))
             elif not self._is_list_append and isinstance(step, Write):
@@ -272,7 +276,7 @@ class _Builder:
         values = (value for _, value in reads)
         self._add_steps(tuple(Read(key) for key, _ in reads), prefix, values, op)
 
-    def seen(self) -> tuple[Int64s, Int32s]:
+    def seen_arrays(self) -> tuple[Int64s, Int32s]:
         """Return the arrays ``seen_offset`` and ``seen`` of ``TxnColumns``: what each read saw."""
         return self._seen_lists() if self._is_list_append else self._seen_values()
 
@@ -281,29 +285,31 @@ class _Builder:
         if self._is_list_append:
             return np.full(len(self.keys), NO_VERSION, dtype=np.int32)
         pairs = zip(self._versions, map(fast_value_key, self.initial), strict=True)
-        return np.array([versions.get(name, NO_VERSION) for versions, name in pairs], np.int32)
+        return np.array(
+            [versions.get(value_id, NO_VERSION) for versions, value_id in pairs], np.int32
+        )
 
     def _seen_values(self) -> tuple[Int64s, Int32s]:
-        read = _as_int32(self._read)
-        at = _as_int64(self._read_at)
+        read = _as_int32(self._register_read_versions)
+        at = _as_int64(self._register_read_steps)
         # A read of the initial value counts as one of the version that writes it again, if any.
         reset = self.reset_versions()[_as_int32(self.key)[at]]
         read = np.where(read == NO_VERSION, reset, read)
 
-        seen_offset = np.zeros(len(self.key) + 1, dtype=np.int64)
-        seen_offset[at + 1] = read != NO_VERSION
-        return np.cumsum(seen_offset), read[read != NO_VERSION]
+        saw_version = read != NO_VERSION
+        counts = np.zeros(len(self.key) + 1, dtype=np.int64)
+        counts[at + 1] = saw_version
+        return np.cumsum(counts), read[saw_version]
 
     def _seen_lists(self) -> tuple[Int64s, Int32s]:
-        # For each read: its index among all steps, its length, and where its versions begin.
-        micro, count, begin = array("q"), array("q"), array("q")
+        read_steps, read_lengths, read_pool_starts = array("q"), array("q"), array("q")
         # Most answers are a prefix of the longest one, and share its position in ``pool``.
         pool = array("i")
-        for key, reads in enumerate(self._seen):
+        for key, reads in enumerate(self._list_answers):
             initial = self.initial[key]
             answers = _strip_initial(initial, reads) if isinstance(initial, tuple) else reads
-            micro.extend(self._seen_at[key])
-            count.extend(map(len, answers))
+            read_steps.extend(self._list_read_steps[key])
+            read_lengths.extend(map(len, answers))
 
             longest = max(answers, key=len, default=())
             longest_start = len(pool)
@@ -311,23 +317,27 @@ class _Builder:
             encoded = _prefix_encode(longest)
             for answer in answers:
                 if encoded.startswith(_prefix_encode(answer)):
-                    begin.append(longest_start)
+                    read_pool_starts.append(longest_start)
                 else:
-                    begin.append(len(pool))
+                    read_pool_starts.append(len(pool))
                     pool.extend([self._version(key, value) for value in answer])
 
-        begins, counts = (np.zeros(len(self.key), dtype=np.int64) for _ in range(2))
-        begins[_as_int64(micro)], counts[_as_int64(micro)] = _as_int64(begin), _as_int64(count)
-        seen_offset = np.concatenate([[0], np.cumsum(counts)])
-        return seen_offset, _as_int32(pool)[_concat_ranges(begins, counts)]
+        steps = _as_int64(read_steps)
+        length_by_step = np.zeros(len(self.key), dtype=np.int64)
+        length_by_step[steps] = _as_int64(read_lengths)
+        pool_start_by_step = np.zeros(len(self.key), dtype=np.int64)
+        pool_start_by_step[steps] = _as_int64(read_pool_starts)
+
+        seen_offset = np.concatenate([[0], np.cumsum(length_by_step)])
+        return seen_offset, _as_int32(pool)[_concat_ranges(pool_start_by_step, length_by_step)]
 
     def _new_key(self, name: str, initial: Value) -> int:
         # A single value that is given as a list's initial state stands for a list of one element.
         is_element = self._is_list_append and initial is not None and not isinstance(initial, tuple)
         self.initial.append(cast("Value", (initial,)) if is_element else initial)
         self._versions.append({})
-        self._seen.append([])
-        self._seen_at.append(array("q"))
+        self._list_answers.append([])
+        self._list_read_steps.append(array("q"))
         return self.keys.setdefault(name, len(self.keys))
 
     def _version_read(self, key: int, value: Value) -> int:
@@ -337,11 +347,11 @@ class _Builder:
 
     def _version(self, key: int, value: Value) -> int:
         """Return the number of the version (``key``, ``value``); a new one gets the next number."""
-        name = value if type(value) is int else fast_value_key(value)
+        value_id = value if type(value) is int else fast_value_key(value)
         versions = self._versions[key]
-        version = versions.get(name)
+        version = versions.get(value_id)
         if version is None:
-            version = versions[name] = len(self.values)
+            version = versions[value_id] = len(self.values)
             self.values.append(value)
             self.version_key.append(key)
         return version
@@ -375,10 +385,10 @@ def _prefix_encode(elements: tuple[Value, ...]) -> bytes:
     """
     try:
         encoded = _encode(elements)
+        may_hold_set_or_dict = encoded.rfind(b"[") > 0 or b'"' in encoded
     except TypeError:  # A dict has a key that JSON lacks.
-        encoded = b""
-    is_flat = encoded.rfind(b"[") == 0  # False for a nested list, and for a failed encoding.
-    if not is_flat or b'"' in encoded:  # Equal sets and dicts may differ in their order.
+        encoded, may_hold_set_or_dict = b"", True
+    if may_hold_set_or_dict:  # Equal ones may differ in their order.
         encoded = _encode_sorted(to_json(elements))
     # A comma replaces the closing bracket, so that [1] is a prefix of [1, 2], but not of [12].
     return encoded[:-1] + b"," if elements else b""
@@ -391,9 +401,12 @@ def _concat_ranges(begins: Int64s, counts: Int64s) -> Int32s:
     range begins: [5, 6, 7] and [2, 3] are the running sums of [5, 1, 1, -5, 1].
     """
     begins, counts = begins[counts > 0], counts[counts > 0]
-    ends = begins + counts
+    first_positions = np.cumsum(counts) - counts
+    lasts = begins + counts - 1
+    previous_lasts = np.concatenate([[0], lasts])[:-1]
+
     steps: Int32s = np.ones(int(counts.sum()), dtype=np.int32)
-    steps[np.cumsum(counts) - counts] = begins - np.concatenate([[0], ends[:-1] - 1])[: len(ends)]
+    steps[first_positions] = begins - previous_lasts
     return np.cumsum(steps, out=steps)
 
 

@@ -12,7 +12,10 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Container, Iterable, Iterator, Sequence
-from typing import Final, NamedTuple, TypeAlias
+from operator import attrgetter
+from typing import Final, NamedTuple
+
+from msgspec import Struct
 
 from hearsay.base.units import Nanos
 from hearsay.histories.calls.call import Indeterminate, Ok, Txn, Write
@@ -39,8 +42,8 @@ NO_ORDER_NOTE: Final = (
 )
 
 
-class Alternative(NamedTuple):
-    """Another sensible way to read the same file, with what it leaves out."""
+class Reading(NamedTuple):
+    """One sensible way to read a file, with what it leaves out."""
 
     history: History
     left_out: tuple[tuple[str, int], ...]
@@ -63,8 +66,8 @@ class Assembled(NamedTuple):
     notes: tuple[str, ...]
     timed: bool
     time_unit: str | None
-    alternatives: tuple[Alternative, ...]
-    with_nil_reads: tuple[Alternative, ...]
+    alternatives: tuple[Reading, ...]
+    with_nil_reads: tuple[Reading, ...]
 
 
 def assemble(
@@ -112,30 +115,27 @@ def assemble(
         spans = _lone_completions(entries, times)
         if not times.measured:
             notes = (NO_ORDER_NOTE,)
-    spans.sort()
+    spans.sort(key=attrgetter("began", "position"))
     next_process = max((entry.process for entry in entries), default=0) + 1
     faults = faults_of(nemesis, entries, times)
 
-    def reading(calls: Iterable[Sequence[Decoded]]) -> Alternative:
-        unused = left_out.copy()
-        setup: list[Txn] = []  # ``_operations`` fills this, and adds to ``unused``.
-        ops = tuple(
-            _operations(spans, calls, next_process, unused, setup, known_fields=known_fields)
-        )
-        history = History(ops, faults, initial=_initial_state(setup))
-        return Alternative(history, tuple(unused.items()))
+    def build_reading(calls: Iterable[Sequence[Decoded]]) -> Reading:
+        built = _build_operations(spans, calls, next_process, known_fields=known_fields)
+        history = History(tuple(built.ops), faults, initial=_initial_state(built.setup))
+        return Reading(history, tuple((left_out + built.left_out).items()))
 
     # Read the file in each way that the codec finds sensible, the likeliest first. If that leaves
     # out reads of nil, read it once more in each way, with nil for an absent key.
     readings, nil_readings = [], []
     alternatives = adapted.alternatives() if isinstance(adapted, AmbiguousCodec) else ()
     for variant in (adapted, *alternatives):
-        calls = [tuple(variant.read(invocation, end)) for _, _, _, invocation, end in spans]
-        readings.append(reading(calls))
+        calls = [tuple(variant.read(span.invocation, span.completion)) for span in spans]
+        readings.append(build_reading(calls))
         # The likeliest reading decides for all variants whether they get a second reading.
-        likeliest = readings[0]
-        if any(LeftOut(reason) in _NIL_READS for reason, _ in likeliest.left_out):
-            nil_readings.append(reading(_reread_nil_reads(spans, calls, with_nil_reads(variant))))
+        if _leaves_out_nil_reads(readings[0]):
+            nil_readings.append(
+                build_reading(_reread_nil_reads(spans, calls, with_nil_reads(variant)))
+            )
 
     best, *others = readings
     return Assembled(
@@ -149,6 +149,10 @@ def assemble(
     )
 
 
+def _leaves_out_nil_reads(reading: Reading) -> bool:
+    return any(reason in (NIL_READ.reason, NO_KEY_READ.reason) for reason, _ in reading.left_out)
+
+
 def count_unknown_fields(unused: Iterable[str]) -> Counter[str]:
     """Count the fields that no reader understood, by name; the rarest are counted together."""
     names = Counter(unused)
@@ -160,13 +164,16 @@ _NAMED_MAX: Final = 8
 """The most unknown fields that are reported by name."""
 _EXTRA_CHARS_MAX: Final = 80
 """The value of a field that is shown beside an operation is cut to this length."""
-_NIL_READS: Final = (NIL_READ, NO_KEY_READ)
 
-_Span: TypeAlias = tuple[int, int, int, HistoryEntry, HistoryEntry | None]
-"""A call: (start time, position in the file, end time, invocation, completion or ``None``).
 
-It is a plain tuple, because one is made and sorted for every call in a file.
-"""
+class _Span(Struct, gc=False):
+    """A call of the file; ``position`` is that of its invocation among the entries."""
+
+    began: int
+    position: int
+    ended: int
+    invocation: HistoryEntry
+    completion: HistoryEntry | None
 
 
 def _pair_entries(
@@ -196,9 +203,9 @@ def _pair_entries(
                     entry,
                     "f",
                 )
-            spans.append((times[start], start, times[position], invocation, entry))
+            spans.append(_Span(times[start], start, times[position], invocation, entry))
     spans += [
-        (times[position], position, FOREVER, entries[position], None)
+        _Span(times[position], position, FOREVER, entries[position], None)
         for position in pending.values()
     ]
     return spans
@@ -215,7 +222,7 @@ def _lone_completions(entries: Sequence[HistoryEntry], times: Times) -> list[_Sp
     spans: list[_Span] = []
     for position, entry in enumerate(entries):
         ended = times.nanos[position] if times.measured else 0
-        spans.append((last_completed.get(entry.process, 0), position, ended, entry, entry))
+        spans.append(_Span(last_completed.get(entry.process, 0), position, ended, entry, entry))
         last_completed[entry.process] = ended
     return spans
 
@@ -230,28 +237,36 @@ def _reread_nil_reads(
     spans: Sequence[_Span], calls: Iterable[Sequence[Decoded]], codec: Codec
 ) -> Iterator[Sequence[Decoded]]:
     """Yield the decoded ``calls``; ``codec`` decodes only the reads of nil among them again."""
-    for (_, _, _, invocation, completion), parts in zip(spans, calls, strict=True):
+    for span, parts in zip(spans, calls, strict=True):
         is_nil_read = NIL_READ in parts or NO_KEY_READ in parts
-        yield tuple(codec.read(invocation, completion)) if is_nil_read else parts
+        yield tuple(codec.read(span.invocation, span.completion)) if is_nil_read else parts
 
 
-def _operations(
+class _Built(NamedTuple):
+    """The operations of a file, what the codec has left out, and the writes of an initial state."""
+
+    ops: list[Op]
+    left_out: Counter[str]
+    setup: list[Txn]
+
+
+def _build_operations(
     spans: Sequence[_Span],
     calls: Iterable[Sequence[Decoded]],
     next_process: int,
-    left_out: Counter[str],
-    initial: list[Txn],
     *,
     known_fields: Container[str],
-) -> Iterator[Op]:
-    """Yield the operations for the calls in ``spans``, which ``calls`` has in decoded form.
+) -> _Built:
+    """Make the operations for the calls in ``spans``, which ``calls`` has in decoded form.
 
-    ``known_fields`` are those that the codec reads, and ``next_process`` is the first unused
-    process.  ``left_out`` and ``initial`` receive whatever else the codec has found.
+    ``known_fields`` are those that the codec reads, and ``next_process`` is the first unused one.
     """
-    last_calls = {invocation.process: position for _, position, _, invocation, _ in spans}
-    index = 0
-    for (began, position, ended, invocation, completion), parts in zip(spans, calls, strict=True):
+    ops: list[Op] = []
+    left_out = Counter[str]()
+    setup: list[Txn] = []
+    last_calls = {span.invocation.process: span.position for span in spans}
+    for span, parts in zip(spans, calls, strict=True):
+        invocation, completion = span.invocation, span.completion
         extra = ""
         if invocation.extra or (completion is not None and completion.extra):
             extra = _describe_extra(invocation, completion or invocation, known_fields)
@@ -265,7 +280,7 @@ def _operations(
                 left_out[decoded.reason] += 1
                 continue
             if isinstance(decoded, InitialValues):
-                initial.append(decoded.txn)
+                setup.append(decoded.txn)
                 continue
 
             call, outcome = decoded
@@ -273,23 +288,24 @@ def _operations(
             is_open = isinstance(outcome, Indeterminate)
             # A process makes one call at a time. So a new process is needed for each further part
             # of a call, and for a call that may still be running when its process calls again.
-            if part > 0 or (is_open and position != last_calls[process]):
+            if part > 0 or (is_open and span.position != last_calls[process]):
                 left_by = ProcessId(process) if is_open else None
                 process = next_process
                 next_process += 1
-            yield Op(
-                index=index,
+            op = Op(
+                index=len(ops),
                 process=ProcessId(process),
                 call=call,
                 outcome=outcome,
-                invoked=Nanos(began),
-                completed=FOREVER if is_open else Nanos(ended),
+                invoked=Nanos(span.began),
+                completed=FOREVER if is_open else Nanos(span.ended),
                 node=node,
                 final=final,
                 left_by=left_by,
                 extra=extra,
             )
-            index += 1
+            ops.append(op)
+    return _Built(ops, left_out, setup)
 
 
 def _describe_extra(

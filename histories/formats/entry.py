@@ -78,7 +78,11 @@ def freeze_data(data: Any) -> Any:
             return freeze(data)
 
 
-def is_over(error: str) -> bool:
+RESULT_FIELD: Final = "result"
+"""The field of a completion from which a user's call takes its answer, if it has that field."""
+
+
+def is_err_maybe(error: str) -> bool:
     """Return whether this is MIT's "ErrMaybe": the outcome is unknown, but the call has ended."""
     return "maybe" in error.lower()
 

@@ -14,7 +14,7 @@ import math
 from collections.abc import Iterable, Mapping, Sequence
 from datetime import datetime
 from numbers import Real
-from typing import Any, Final, Self
+from typing import Any, Final, NamedTuple, Self
 
 from msgspec import Struct
 from msgspec.structs import replace
@@ -26,7 +26,13 @@ from hearsay.histories.errors import MalformedHistory, UnsupportedValue
 from hearsay.histories.formats.assembly import Assembled, assemble
 from hearsay.histories.formats.codec import Codec, CodecError, DecodedOp, Vocabulary
 from hearsay.histories.formats.codecs.base import READS, outcome_without_answer
-from hearsay.histories.formats.entry import EdnSet, HistoryEntry, freeze_data, is_over
+from hearsay.histories.formats.entry import (
+    RESULT_FIELD,
+    EdnSet,
+    HistoryEntry,
+    freeze_data,
+    is_err_maybe,
+)
 from hearsay.histories.formats.read import ParsedHistory
 from hearsay.histories.formats.tools.jepsen import JepsenReader, MalformedRecord, assign_process_ids
 from hearsay.histories.history import History
@@ -120,8 +126,8 @@ def _assemble_operations(
     items: Sequence[object], codec: Codec, jepsen: JepsenReader, unit: str | None
 ) -> Assembled:
     operations = [_fields(item, number) for number, item in enumerate(items)]
-    pairs = [_entries(fields, number, jepsen) for number, fields in enumerate(operations)]
-    pairs.sort(key=lambda pair: (pair[0].time, pair[1].time))
+    pairs = [_entry_pair(fields, number, jepsen) for number, fields in enumerate(operations)]
+    pairs.sort(key=lambda pair: (pair.invocation.time, pair.completion.time))
     entries = assign_process_ids([entry for pair in pairs for entry in pair])
 
     times: list[Any] = [entry.time for entry in entries]
@@ -169,9 +175,12 @@ def _to_data(value: Any) -> Any:
             return value
 
 
-def _entries(
-    fields: Mapping[Any, Any], number: int, jepsen: JepsenReader
-) -> tuple[HistoryEntry, HistoryEntry]:
+class _EntryPair(NamedTuple):
+    invocation: HistoryEntry
+    completion: HistoryEntry
+
+
+def _entry_pair(fields: Mapping[Any, Any], number: int, jepsen: JepsenReader) -> _EntryPair:
     """Return the invocation and the completion of an operation."""
     start, end = fields.get("start"), fields.get("end")
     _check_times(start, end, number)
@@ -179,8 +188,9 @@ def _entries(
 
     kind = _completion_type(fields, number)
     error = str(fields.get("error") or "")
-    # A client that gave up may call again at any time; its operation stays open anyway.
-    gave_up = kind == "info" and not is_over(error)
+    # A client that gave up may have called again before ``end``. Ending the entry at ``start``
+    # keeps its calls apart, and the operation stays open anyway.
+    gave_up = kind == "info" and not is_err_maybe(error)
     ended = start if end is None or gave_up else end
     completion = replace(
         invocation, type=kind, time=ended, error=error, unknown_fields=(), record=None
@@ -190,11 +200,11 @@ def _entries(
     if result_field is not None:
         result = fields[result_field]
         completion = replace(
-            completion, value=result, is_return_value=True, record={"result": result}
+            completion, value=result, is_return_value=True, record={RESULT_FIELD: result}
         )
     elif invocation.f in READS:
         invocation = replace(invocation, value=None)  # The value of a read is its answer.
-    return invocation, completion
+    return _EntryPair(invocation, completion)
 
 
 def _check_times(start: Any, end: Any, number: int) -> None:
@@ -263,12 +273,15 @@ class _CallObjectCodec(Struct, frozen=True):
 
         answers: tuple[Any, ...] = ()
         if completion.is_return_value or "value" in fields:
-            answers = (freeze_data(completion.value),)
-        # The result of a transaction is the list of the answers of its steps.
-        if isinstance(call, Txn) and answers and isinstance(answers[0], tuple):
-            answers = answers[0]
-        elif answers == (None,) and not is_valid_answer_count(call, 1):
-            answers = ()  # The result ``None`` of a call such as a write is no answer.
+            answers = _answers_of(call, freeze_data(completion.value))
         if not is_valid_answer_count(call, len(answers)):
             raise CodecError(f"does not fit {call!r:.60}", invocation, "result")
         return (DecodedOp(call, Ok(*answers)),)
+
+
+def _answers_of(call: Call, result: object) -> tuple[Any, ...]:
+    if isinstance(call, Txn) and isinstance(result, tuple):
+        return result  # It has an answer for each step.
+    if result is None and not is_valid_answer_count(call, 1):
+        return ()  # The result ``None`` of a call such as a write is no answer.
+    return (result,)

@@ -18,7 +18,7 @@ from msgspec import Struct
 
 from hearsay.base.units import Nanos
 from hearsay.histories.formats.codecs.base import to_text
-from hearsay.histories.formats.entry import HistoryEntry
+from hearsay.histories.formats.entry import Data, HistoryEntry
 from hearsay.histories.formats.times import Times
 from hearsay.histories.history import FaultWindow
 
@@ -38,27 +38,29 @@ _FAULT_KINDS: Final = {
 }
 
 
-class _OpenFault(Struct):
-    """A fault whose entries are still being read.
-
-    Jepsen logs a nemesis action twice: when it is invoked, and when it completes.
+class _Fault(Struct):
+    """A fault, as far as its entries have been read.
 
     Attributes:
         start_entry: The first entry of the nemesis action that starts the fault.
         last_entry: The latest entry of that same action; it usually says which nodes were hit.
-        stop_entry: The latest entry of the action that stops the fault.
+        stop_entries: The entries of the action that stops the fault.
     """
 
     start_entry: HistoryEntry
     began: Nanos
     last_entry: HistoryEntry
-    stop_entry: HistoryEntry | None = None
+    stop_entries: tuple[HistoryEntry, ...] = ()
     ended: Nanos | None = None
 
     @property
     def needs_stop(self) -> bool:
         """Return whether the fault lasts until another action ends it."""
         return self.start_entry.f in _ENDED_BY or self.start_entry.f.startswith("start-")
+
+    def awaits_stop_after(self, previous: HistoryEntry | None) -> bool:
+        """Return whether the fault is open, or ``previous`` was the first entry of its stop."""
+        return self.ended is None or self.stop_entries == (previous,)
 
     def is_ended_by(self, f: str) -> bool:
         name = self.start_entry.f
@@ -80,33 +82,35 @@ def faults_of(
     if not clients:
         return ()
 
-    faults: list[_OpenFault] = []
+    faults: list[_Fault] = []
     latest = Nanos(max(times.nanos))
     previous: HistoryEntry | None = None
     for entry, now in zip(nemesis, _nemesis_times(nemesis, clients, times), strict=True):
         latest = max(latest, now)
-        # The second entry of a stop moves the end of the faults that its first entry has ended.
-        stoppable = (
-            fault for fault in faults if fault.ended is None or fault.stop_entry is previous
-        )
+        stoppable = (fault for fault in faults if fault.awaits_stop_after(previous))
         stopped = [fault for fault in stoppable if fault.is_ended_by(entry.f)]
         for fault in stopped:
-            fault.stop_entry, fault.ended = entry, now
-        if not stopped:
-            _record_start(faults, entry, now)
+            fault.stop_entries += (entry,)
+            fault.ended = now
+
+        # A test ends by stopping all faults, even those that have been stopped before.
+        is_repeated_stop = any(fault.is_ended_by(entry.f) for fault in faults)
+        if not is_repeated_stop:
+            _record_action(faults, entry, now)
         previous = entry
     return tuple(_window(fault, latest) for fault in faults)
 
 
-def _record_start(faults: list[_OpenFault], entry: HistoryEntry, now: Nanos) -> None:
+def _record_action(faults: list[_Fault], entry: HistoryEntry, now: Nanos) -> None:
     """Add the fault that ``entry`` starts, unless it is a further entry of an open fault."""
     for fault in faults:
         if fault.ended is None and fault.start_entry.f == entry.f:
             fault.last_entry = entry
+            # An action that nothing undoes, such as :truncate-file, ends with its second entry.
             if not fault.needs_stop:
                 fault.ended = now
             return
-    faults.append(_OpenFault(start_entry=entry, began=now, last_entry=entry))
+    faults.append(_Fault(start_entry=entry, began=now, last_entry=entry))
 
 
 def _nemesis_times(
@@ -121,14 +125,24 @@ def _nemesis_times(
         yield Nanos(max(times.nanos[index] + times.elapsed_ns(clients[index], entry), 0))
 
 
-def _window(fault: _OpenFault, latest: Nanos) -> FaultWindow:
-    value, stop_entry = fault.last_entry.value, fault.stop_entry
-    names = list(value) if isinstance(value, list | dict) else []
+def _window(fault: _Fault, latest: Nanos) -> FaultWindow:
+    f = fault.start_entry.f
     return FaultWindow(
-        kind=_FAULT_KINDS.get(fault.start_entry.f, fault.start_entry.f.removeprefix("start-")),
-        nodes=tuple(map(str, names)) if all(isinstance(name, str) for name in names) else (),
-        detail=fault.last_entry.error or to_text(value),
+        kind=_FAULT_KINDS.get(f, f.removeprefix("start-")),
+        nodes=_nodes_named(fault.last_entry.value),
+        detail=_text_of(fault.last_entry),
         began=fault.began,
         ended=latest if fault.ended is None else fault.ended,
-        evidence="" if stop_entry is None else stop_entry.error or to_text(stop_entry.value),
+        evidence=_text_of(fault.stop_entries[-1]) if fault.stop_entries else "",
     )
+
+
+def _nodes_named(value: Data) -> tuple[str, ...]:
+    """Return the nodes in a value such as ``["n1" "n2"]`` or ``{"n1" :killed}``, if it is one."""
+    if isinstance(value, list | dict) and all(isinstance(name, str) for name in value):
+        return tuple(map(str, value))
+    return ()
+
+
+def _text_of(entry: HistoryEntry) -> str:
+    return entry.error or to_text(entry.value)

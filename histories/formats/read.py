@@ -16,7 +16,7 @@ import msgspec
 
 from hearsay.histories.cluster.event import Event, JournalHeader
 from hearsay.histories.errors import MalformedHistory
-from hearsay.histories.formats.assembly import Alternative, count_unknown_fields
+from hearsay.histories.formats.assembly import Reading, count_unknown_fields
 from hearsay.histories.formats.codec import Codec
 from hearsay.histories.formats.foreign import LOG_FORMATS, read_export, read_foreign
 from hearsay.histories.formats.syntax.edn import EdnSyntaxError, scan_spans
@@ -61,6 +61,7 @@ _OTHER_FORMATS_HINT: Final = (
 )
 
 _SNIFF_BYTES: Final = 2**16
+"""The format of a file is detected from this many bytes at its beginning."""
 _LOCATE_CHARS_MAX: Final = 2**20
 """An error in a longer line than this reports no column number, because finding it is slow."""
 
@@ -91,8 +92,8 @@ class ParsedHistory:
     timed: bool = True
     time_unit: str | None = "ns"
     events: Sequence[Event] = ()
-    alternatives: tuple[Alternative, ...] = ()
-    with_nil_reads: tuple[Alternative, ...] = ()
+    alternatives: tuple[Reading, ...] = ()
+    with_nil_reads: tuple[Reading, ...] = ()
 
 
 def read_history(
@@ -176,18 +177,19 @@ def _read(
     except MalformedHistory as error:
         # Any JSON begins like Jepsen's, and any table of numbers like notation. So if the very
         # first record is wrong, the file may have a format that we do not read at all.
-        cause = error.__cause__
-        if isinstance(cause, MalformedRecord):
-            is_first_record = cause.number == 0
-        else:
-            is_first_record = error.line == 1 and not error.field
-        if is_first_record:
+        if _is_about_first_record(error):
             location = Location(error.line or 1, error.column or 1)
             raise source.error_at(
                 error.problem + _OTHER_FORMATS_HINT, location, error.field
             ) from error
         raise
     return ParsedHistory(format=file_format, **assembled._asdict())
+
+
+def _is_about_first_record(error: MalformedHistory) -> bool:
+    if isinstance(error.__cause__, MalformedRecord):
+        return error.__cause__.number == 0
+    return error.line == 1 and not error.field
 
 
 def read_header(path: Path) -> JournalHeader | None:
@@ -220,40 +222,53 @@ def _detect_format(source: TextFile, head: str) -> str:
     )
 
 
-_FIELDS: Final = r"(?:[^{}]|\{(?:[^{}]|\{[^{}]*\})*\})*?"
-"""Matches some fields of a JSON object, with the objects in them."""
+_SKIP_FIELDS: Final = r"(?:[^{}]|\{(?:[^{}]|\{[^{}]*\})*\})*?"
+"""Skips fields of one JSON object, whose values may nest objects two levels deep."""
 
 _FORMAT_PATTERNS: Final = tuple(
     (name, re.compile(pattern, re.DOTALL))
     for name, pattern in (
+        # {"event": "header", ...
         ("journal", r'\{\s*"event"|\{\s*"[^{}]*"event"\s*:'),
+        # {"ClientId": 1, "Input": {"Type": "range", "Range": ...
         (
             "etcd-report",
             r'\[?\s*\{(?=[^{}]*"Input"\s*:)'
             r'(?=.*"Type"\s*:\s*"(?:range|txn|lease\w+|compact|defragment)")'
             r'(?=.*"(?:Range|Txn)"\s*:)',
         ),
+        # [[{"events": ..., perhaps as the field "data" of an object
         (
             "dbcop-json",
             r'(?:\{(?=\s*"(?:params|info|start|end|data)").*?"data"\s*:\s*)?'
             r'\[[\s,\[\]]*\[\s*\{\s*"(?:events|committed|success)"',
         ),
+        # [{"Kind": false, "Id": 0, ...
         (
             "porcupine-events",
-            rf'\[?\s*\{{(?={_FIELDS}"(?i:id)"\s*:)'
-            rf'(?={_FIELDS}"(?i:kind"\s*:\s*(?:false|true|0|"call)))',
+            rf'\[?\s*\{{(?={_SKIP_FIELDS}"(?i:id)"\s*:)'
+            rf'(?={_SKIP_FIELDS}"(?i:kind)"\s*:\s*(?i:false|true|0|"call))',
         ),
+        # [{"ClientId": 0, "Input": ..., "Return": 9
         (
             "porcupine-json",
             r'\[?\s*\{(?=[^{}]*"(?i:call|input|client_?id)"\s*:)(?=.*"(?i:return)"\s*:)',
         ),
+        # Any other JSON object, or a list of them
         ("jepsen-json", r'\[?\s*\{\s*"'),
+        # <!DOCTYPE html> ... Porcupine
         ("porcupine-page", r"<.*\b(?i:porcupine)\b"),
+        # INFO  jepsen.util - 0 :invoke :read nil
         ("porcupine-log", r"INFO\s+jepsen\.util - "),
+        # INFO [2026-03-02 ...] jepsen worker 0 - jepsen.util ...
         ("jepsen-log", r"(?:[A-Z]{4,5}|\d{4}-\d\d-\d\d)\b.*\bjepsen\.\w"),
+        # 0 :invoke :read nil
         ("jepsen-text", r":?[\w.-]+[\t ]+:(?:invoke|ok|fail|info)[\t ]"),
+        # w(1,2,0,0)
         ("isolation-text", r"[rw]\(\d+,"),
+        # {:type :invoke ..., a list of those, a comment or a tag
         ("jepsen-edn", r"[\[({;]|#[\w.]*\{|\#_"),
+        # Our own text, which may begin with a comment
         ("notation", r"process |op \d|#|\d"),
     )
 )

@@ -12,8 +12,8 @@ The entries of a file come in some order, and usually have timestamps.  There ar
 from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
-from itertools import accumulate, islice
-from operator import le, lt
+from itertools import accumulate, pairwise, starmap
+from operator import eq, le
 from statistics import median_low
 from typing import Final
 
@@ -31,6 +31,9 @@ JITTER_MAX_NS: Final = 1_000_000
 
 Disorder that is longer than the calls concerned is not jitter either, however short it is.
 """
+
+_RAW_TIME_MAX: Final = FOREVER**2
+"""This bound excludes infinity, NaN, and integers that are too large for a float."""
 
 UNTIMED_NOTE: Final = "The file gives no times: events are numbered in file order, from 0."
 
@@ -72,34 +75,51 @@ def times_of(
         CodecError: A time is neither a number nor a date, a call ended before it began, its process
             called again before it ended, or neither times nor order show when all calls were made.
     """
-    timed, numbers = _timed_entries(entries)
-    numbered = range(len(entries))
+    timed, raw_times = _timed_entries(entries)
     if not timed:
-        return Times(numbered, measured=False, notes=(UNTIMED_NOTE,))
+        return _by_position(entries, UNTIMED_NOTE)
 
-    times_ns, unit, notes = _convert_to_nanos(timed, numbers, unit)
-    ordered = all(map(le, times_ns, islice(times_ns, 1, None)))
+    times_ns, unit, notes = _convert_to_nanos(timed, raw_times, unit)
     if len(timed) < len(entries):
-        # Only the order of the file covers all entries, so the times must not contradict it.
-        share = f"{len(timed):,} of {len(entries):,} entries have a time"
-        if not ordered and not _is_jitter(timed, times_ns):
-            # Blame an "info" only if there is no other, since it usually needs no time.
-            without_time = (entry for entry in entries if entry.time is None)
-            untimed = min(without_time, key=lambda entry: entry.type == "info")
-            problem = f"is missing: only {share}, and those contradict the order of the file"
-            raise CodecError(problem, untimed, "time")
-        note = f"Only {share}: events are numbered in the order of the file, from 0."
-        return Times(numbered, measured=False, notes=(note,))
-    if ordered and len(times_ns) > 1 and times_ns[0] == times_ns[-1]:
-        note = "All entries have the same time: events are numbered in the order of the file."
-        return Times(numbered, measured=False, notes=(note,))
+        return _times_of_partly_timed_file(entries, timed, times_ns)
 
-    if not ordered:
+    if not _never_decrease(times_ns):
         times_ns, changes = _repair_order(entries, times_ns, in_order=in_order)
         notes += changes
-    elif in_order and not all(map(lt, times_ns, islice(times_ns, 1, None))):  # Some are equal.
+    elif len(times_ns) > 1 and times_ns[0] == times_ns[-1]:
+        note = "All entries have the same time: events are numbered in the order of the file."
+        return _by_position(entries, note)
+    elif in_order and _have_ties(times_ns):
         times_ns = _break_ties(entries, times_ns)
     return Times(times_ns, measured=True, notes=notes, unit=unit)
+
+
+def _by_position(entries: Sequence[HistoryEntry], note: str) -> Times:
+    return Times(range(len(entries)), measured=False, notes=(note,))
+
+
+def _times_of_partly_timed_file(
+    entries: Sequence[HistoryEntry], timed: Sequence[HistoryEntry], times_ns: Sequence[int]
+) -> Times:
+    """Go by the order of the file, which alone covers all entries; the times must agree with it."""
+    share = f"{len(timed):,} of {len(entries):,} entries have a time"
+    if _never_decrease(times_ns) or _is_jitter(timed, times_ns):
+        note = f"Only {share}: events are numbered in the order of the file, from 0."
+        return _by_position(entries, note)
+
+    # Blame an "info" only if there is no other, since it usually needs no time.
+    without_time = (entry for entry in entries if entry.time is None)
+    untimed = min(without_time, key=lambda entry: entry.type == "info")
+    problem = f"is missing: only {share}, and those contradict the order of the file"
+    raise CodecError(problem, untimed, "time")
+
+
+def _never_decrease(times: Sequence[int]) -> bool:
+    return all(starmap(le, pairwise(times)))
+
+
+def _have_ties(sorted_times: Sequence[int]) -> bool:
+    return any(starmap(eq, pairwise(sorted_times)))
 
 
 def unit_note(unit: str) -> str:
@@ -109,12 +129,12 @@ def unit_note(unit: str) -> str:
 
 def _timed_entries(entries: Sequence[HistoryEntry]) -> tuple[Sequence[HistoryEntry], list[float]]:
     """Return the entries that have a time, and those times as numbers."""
-    whole: list[float] = [entry.time for entry in entries if type(entry.time) is int]
-    if len(whole) == len(entries):
-        return entries, whole
+    integer_times: list[float] = [entry.time for entry in entries if type(entry.time) is int]
+    if len(integer_times) == len(entries):
+        return entries, integer_times
 
     timed: list[HistoryEntry] = []
-    numbers: list[float] = []
+    raw_times: list[float] = []
     latest: dict[int, float | None] = {}
     for entry in entries:
         number = _raw_time(entry)
@@ -122,13 +142,13 @@ def _timed_entries(entries: Sequence[HistoryEntry]) -> tuple[Sequence[HistoryEnt
             problem = "must be a number, or a date such as 2026-03-02T10:11:12.345Z"
             raise CodecError(problem, entry, "time")
         if number is None and entry.type == "info":
-            # It does not matter when a client gave up.
+            # It does not matter when a client gave up, so use the time of its invocation.
             number = latest.get(entry.process)
         latest[entry.process] = number
         if number is not None:
             timed.append(entry)
-            numbers.append(number)
-    return timed, numbers
+            raw_times.append(number)
+    return timed, raw_times
 
 
 def _raw_time(entry: HistoryEntry) -> float | None:
@@ -137,7 +157,7 @@ def _raw_time(entry: HistoryEntry) -> float | None:
         case bool():
             return None
         case int(time) | float(time):
-            return time if abs(time) < FOREVER**2 else None  # Neither infinite nor NaN.
+            return time if abs(time) < _RAW_TIME_MAX else None
         case str(text):
             return parse_time(text)
         case _:
@@ -149,7 +169,7 @@ def _is_dated(entry: HistoryEntry) -> bool:
 
 
 def _convert_to_nanos(
-    entries: Sequence[HistoryEntry], numbers: Sequence[float], unit: str | None
+    entries: Sequence[HistoryEntry], raw_times: Sequence[float], unit: str | None
 ) -> tuple[list[int], str | None, tuple[str, ...]]:
     """Return the entries' times in nanoseconds, their unit if known, and a note on a guess."""
     notes: tuple[str, ...] = ()
@@ -162,11 +182,11 @@ def _convert_to_nanos(
                 raise CodecError("is a number, but other times are dates", entry, "time")
         unit = "ns"
     elif unit is None:
-        unit = guess_unit(numbers)
+        unit = guess_unit(raw_times)
         if unit and unit != "ns":
             notes = (unit_note(unit),)
 
-    times_ns = to_nanos(numbers, unit or "ns")
+    times_ns = to_nanos(raw_times, unit or "ns")
     latest = max(times_ns)
     if latest + len(times_ns) >= FOREVER:  # ``_break_ties`` may add a nanosecond for each entry.
         problem = "is more than 292 years (2**63 ns) after the first entry"
@@ -189,14 +209,13 @@ def _repair_order(
             return adjusted, ()
         return adjusted, (f"{_describe_out_of_order(raised)}: each process keeps its order.",)
 
-    latest = accumulate(times_ns, max)
-    late = _describe_out_of_order(
-        [top - time for top, time in zip(latest, times_ns, strict=True) if top > time]
-    )
+    running_max = accumulate(times_ns, max)
+    lags_ns = [top - time for top, time in zip(running_max, times_ns, strict=True) if top > time]
+    disorder = _describe_out_of_order(lags_ns)
     if not _is_jitter(entries, adjusted):
-        note = f"{late}: events are ordered by their times, not by their position in the file."
+        note = f"{disorder}: events are ordered by their times, not by their position in the file."
         return adjusted, (note,)
-    note = f"{late}: calls count as concurrent where times and file disagree."
+    note = f"{disorder}: calls count as concurrent where times and file disagree."
     return _break_ties(entries, _widen_intervals(entries, adjusted)), (note,)
 
 
@@ -272,43 +291,44 @@ def _break_ties(entries: Sequence[HistoryEntry], times: Sequence[int]) -> list[i
     are listed before it: "ok at 5, invoke at 5, ok at 5" becomes 5, 6, 6.
     """
     result = list(times)
-    now, ended = 0, -1
+    now = earliest_invocation = 0
     for index in sorted(range(len(times)), key=times.__getitem__):
         if entries[index].type == "invoke":
-            now = max(now, times[index], ended + 1)
+            now = max(now, times[index], earliest_invocation)
         else:
-            now = ended = max(now, times[index])
+            now = max(now, times[index])
+            earliest_invocation = now + 1
         result[index] = now
     return result
 
 
-def _widen_intervals(entries: Sequence[HistoryEntry], adjusted: Sequence[int]) -> list[int]:
+def _widen_intervals(entries: Sequence[HistoryEntry], times: Sequence[int]) -> list[int]:
     """Return a new time for each entry, so that calls overlap where their order is uncertain.
 
     Suppose that the file lists A's completion at time 12, then B's invocation at time 10. The
     timestamps contradict the order of the lines, so the calls must count as concurrent. To ensure
     that, each invocation gets the smallest timestamp from its line down, and each completion the
     largest from its line up. Calls of the same process never come to overlap.
-
-    ``adjusted`` has the time of each entry.
     """
-    times, latest = list(adjusted), list(accumulate(adjusted, max))
-    following: dict[int, int] = {}  # The time of each process's next invocation.
-    earliest = adjusted[-1]
-    for index in range(len(adjusted) - 1, -1, -1):
+    widened = list(times)
+    max_up_to = list(accumulate(times, max))
+    min_from_here = times[-1]
+    next_invocation: dict[int, int] = {}  # Its time, for each process.
+    for index in reversed(range(len(times))):
         process = entries[index].process
-        earliest = min(earliest, adjusted[index])
+        min_from_here = min(min_from_here, times[index])
         if entries[index].type == "invoke":
-            times[index] = earliest
-            following[process] = adjusted[index]
+            widened[index] = min_from_here
+            next_invocation[process] = times[index]
         else:
-            times[index] = min(latest[index], following.get(process, latest[index]))
+            # A completion must not move past the next invocation of its own process.
+            widened[index] = min(max_up_to[index], next_invocation.get(process, FOREVER))
 
     # No invocation may have moved before the previous completion of its own process.
     ended: dict[int, int] = {}
     for index, entry in enumerate(entries):
         if entry.type == "invoke":
-            times[index] = max(times[index], ended.get(entry.process, 0))
+            widened[index] = max(widened[index], ended.get(entry.process, 0))
         else:
-            ended[entry.process] = times[index]
-    return times
+            ended[entry.process] = widened[index]
+    return widened

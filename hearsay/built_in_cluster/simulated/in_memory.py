@@ -27,7 +27,9 @@ class InMemory(PlanExecutor[SimulatedPlan]):
         return Execution(
             workload=simulated.workload,
             # The 0 is the origin of the run's clock.
-            files=lambda: simulated.write(create_run(plan, 0, plan.simulation)),
+            files=lambda: simulated.write(
+                create_run(plan, clock_origin_ns=0, simulation=plan.simulation)
+            ),
             evidence=simulated.evidence,
             impact=_impact_of(simulated),
         )

@@ -44,7 +44,7 @@ def shrink_run(run: RunDirectory, store: Path, options: ShrinkOptions) -> ExitCo
 def _print_result(shrunk: Shrunk, console: Console) -> ExitCode:
     _print_search(shrunk, console)
     if shrunk.run is None or (files := shrunk.run.directory) is None:
-        return ExitCode.INVALID if shrunk.is_reproduced else ExitCode.INCONCLUSIVE
+        return ExitCode.INVALID if shrunk.original_always_fails else ExitCode.INCONCLUSIVE
 
     console.print()
     written = {"faults": files.schedule_toml, "test": files.regression_test}

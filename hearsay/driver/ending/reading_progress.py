@@ -8,9 +8,9 @@ from typing import Final, NamedTuple, TypeAlias
 
 from hearsay.base.units import Nanos
 from hearsay.checker.interface.observations import elements_of, identities_of
-from hearsay.histories.calls.call import Call, Ok, item_steps
+from hearsay.histories.calls.call import Call, Dequeue, Ok, Poll, Value, item_steps
 from hearsay.histories.cluster.event import Topic
-from hearsay.histories.final_reads import reading_positions
+from hearsay.workloads.generators.final_reads import last_offset
 
 _Source: TypeAlias = tuple[str, Hashable]
 """A node and a key."""
@@ -91,10 +91,25 @@ class ReadingProgress:
                 seen.update(shown)
                 self.advanced_at = now
 
-            end, delivered = reading_positions(step, answer, ops)
-            if end is not None:
-                self._first_empty_at[source] = min(end, self._first_empty_at.get(source, end))
-            if delivered is not None:
-                self._last_delivery_at[source] = max(
-                    delivered, self._last_delivery_at.get(source, delivered)
-                )
+            self._record_position(source, step, answer, ops)
+
+    def _record_position(self, source: _Source, step: Call, answer: Value, ops: range) -> None:
+        """Note where a dequeue or a poll has found nothing, or up to where it has delivered."""
+        if isinstance(step, Dequeue):
+            # An empty one is placed at its end, and a successful one at its start.
+            is_empty = answer is None
+            position: int | None = ops.stop if is_empty else ops.start
+        elif isinstance(step, Poll):
+            last = last_offset(answer)
+            is_empty = last is None
+            position = step.start if is_empty else last
+        else:
+            return
+
+        if position is None:
+            return  # The poll could begin at any offset.
+        if is_empty:
+            self._first_empty_at[source] = min(position, self._first_empty_at.get(source, position))
+        else:
+            latest = self._last_delivery_at.get(source, position)
+            self._last_delivery_at[source] = max(position, latest)

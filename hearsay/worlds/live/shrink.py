@@ -141,7 +141,7 @@ def simplify_live(
         run=found.run,
         problem=problem,
         advice=advice,
-        is_reproduced=found.is_deterministic and found.total.completed > 0,
+        original_always_fails=found.is_deterministic and found.total.completed > 0,
         trials=found.total.completed,
         size=describe_size(found.best or found.original),
         failure_rate=found.failure_rate,

@@ -73,7 +73,7 @@ class LiveWorld(World[LivePlan]):
         exempt_loopback()
         plan = with_images(plan)
         clock = VirtualClock() if plan.options.deterministic else RunClock()
-        run = create_run(plan, clock.origin_ns, None)
+        run = create_run(plan, clock_origin_ns=clock.origin_ns, simulation=None)
         notes = describe_omitted_faults(plan.options, plan.catalogue)
         with watcher.running(plan.options, run, clock.now, notes) as events:
             live = partial(run_live, plan, run, clock, stop_on_violation=self.stop_on_violation)

@@ -12,10 +12,10 @@ from hearsay.histories.formats.codecs.base import (
     NIL_READ,
     ObjectCodec,
     decoded_ok,
+    report_unused_fields,
     require_int,
     to_scalar,
     to_text,
-    unused_fields,
 )
 from hearsay.histories.formats.entry import Data, EdnSet, HistoryEntry
 
@@ -58,7 +58,7 @@ class BankCodec(ObjectCodec):
     ) -> Iterable[Decoded]:
         if isinstance(call, Transfer):
             yield from super(BankCodec, self).decode_answer(call, argument, output, entry)
-            yield from unused_fields(argument, "from", "to", "amount")
+            yield from report_unused_fields(argument, "from", "to", "amount")
             return
         balances = _balances(output)
         if balances is None:

@@ -6,8 +6,8 @@ A codec reads one call of another tool's file in three steps. Take ``:write ["x"
 2. ``decode_call`` makes ``Write("x", 3)`` of these.
 3. If the call ended "ok", ``decode_answer`` interprets the completion's value, its *output*.
 
-Nothing is dropped in silence. To *name* something is to yield a ``LeftOut`` for it, which the
-verdict counts. A completion *fills in* its invocation if it has values where that has nil.
+Nothing is dropped in silence: a codec yields a ``LeftOut`` for whatever it cannot use, and the
+verdict counts those.  A completion *fills in* its invocation if it has values where that has nil.
 """
 
 from __future__ import annotations
@@ -88,8 +88,8 @@ class ObjectCodec:
     """The base class of codecs in which each call acts on one object, identified by a key.
 
     A subclass says what the calls are (``decode_call``), and which answers it understands
-    (``decode_answer``). It passes every other answer on to this class, which names what it cannot
-    use.
+    (``decode_answer``). It passes every other answer on to this class, which reports what it
+    cannot use.
 
     Subclasses call ``super`` with two arguments: ``dataclass(slots=True)`` recreates the class,
     which breaks a bare ``super()``.
@@ -118,6 +118,8 @@ class ObjectCodec:
     def read(self, invocation: HistoryEntry, completion: HistoryEntry | None) -> Iterable[Decoded]:
         # This runs for every call in a file, so it is not split into smaller methods.
         key, argument = self.split_key(invocation)
+        # A read that fails with "key not found" has really answered.  If nil means absent, it is a
+        # read of nil.  Otherwise it stays a failure and is counted, so that the file is read again.
         if invocation.f in READS and completion is not None and finds_no_key(completion):
             if self.nil_is_absent:
                 completion = structs.replace(completion, type="ok", value=None)
@@ -142,11 +144,12 @@ class ObjectCodec:
         call = self.decode_call(key, argument, invocation)
         yield from self.decode_answer(call, argument, output, completion)
 
-        # Report an argument that the call had no use for.
+        # Report an argument that the call had no use for.  But some tools copy the answer of a read
+        # into its invocation, and that is no argument.
         is_delete = isinstance(call, Write) and invocation.f in DELETES
         takes_no_argument = invocation.f in READS or isinstance(call, Read | Dequeue | GenerateId)
         if is_delete or (takes_no_argument and not self.echoes_argument(argument, output)):
-            yield from unused_argument(argument, invocation)
+            yield from report_unused_argument(argument, invocation)
 
     def decode_call(self, key: str, value: Data, invocation: HistoryEntry) -> Call:
         """Return the call that ``invocation`` stands for.  Raises CodecError."""
@@ -166,7 +169,7 @@ class ObjectCodec:
         # An answer of false is a refusal, unless it only repeats a false that was written.
         if output is False and argument is not False:
             return DecodedOp(call, Failed("answered false")), ANSWERED_FALSE
-        return DecodedOp(call, Ok()), *unused_answer(argument, output, entry)
+        return DecodedOp(call, Ok()), *report_unused_answer(argument, output, entry)
 
     def echoes_argument(self, argument: Data, output: Data) -> bool:
         """Return whether the answer of a read says again what its invocation says."""
@@ -185,13 +188,15 @@ class ObjectCodec:
             CodecError: They have different keys.
         """
         other, output = self.split_key(completion)
-        if key != other and self.default_key not in (key, other):
+        if key == self.default_key:  # The invocation has named no key.
+            return other, output
+        if other not in (key, self.default_key):
             raise CodecError(
                 f"has the key {other!r}, but the call that it completes has the key {key!r}",
                 completion,
                 "value" if completion.key is None else "key",
             )
-        return other if key == self.default_key else key, output
+        return key, output
 
     def unknown_function(self, invocation: HistoryEntry) -> CodecError:
         """Return the error for a function that this codec does not have."""
@@ -214,15 +219,15 @@ def decoded_ok(call: Call, *values: Value) -> tuple[Decoded]:
     return (DecodedOp(call, Ok(*values)),)
 
 
-def unused_answer(argument: Data, output: Data, entry: HistoryEntry) -> Iterator[LeftOut]:
-    """Name the answer ``output``, unless it only says "done" or repeats ``argument``."""
+def report_unused_answer(argument: Data, output: Data, entry: HistoryEntry) -> Iterator[LeftOut]:
+    """Report the answer ``output``, unless it only says "done" or repeats ``argument``."""
     is_done = _is_blank(output, entry) or (is_status(output) and output is not False)
     if not is_done and not is_same(output, argument):
         yield LeftOut(f"answers to {entry.f or 'a call'} that Hearsay cannot interpret")
 
 
-def unused_argument(argument: Data, entry: HistoryEntry) -> Iterator[LeftOut]:
-    """Name the argument of a call that takes none."""
+def report_unused_argument(argument: Data, entry: HistoryEntry) -> Iterator[LeftOut]:
+    """Report the argument of a call that takes none."""
     if not _is_blank(argument, entry):
         yield LeftOut(f"arguments of {entry.f or 'a call'} that Hearsay cannot interpret")
 
@@ -232,8 +237,8 @@ def _is_blank(value: Data, entry: HistoryEntry) -> bool:
     return not value if entry.is_return_value else value is None
 
 
-def unused_fields(value: Data, *known: str) -> Iterator[LeftOut]:
-    """Name the fields of ``value``, if it is a map, that are not ``known`` in lower case."""
+def report_unused_fields(value: Data, *known: str) -> Iterator[LeftOut]:
+    """Report the fields of ``value``, if it is a map, that are not ``known`` in lower case."""
     if isinstance(value, dict):
         yield from (unknown_field(str(name)) for name in value if str(name).lower() not in known)
 
@@ -279,9 +284,12 @@ def are_keyed(entries: Sequence[HistoryEntry]) -> bool:
     invocations = [entry for entry in entries if entry.type == "invoke"]
     answers = [entry for entry in entries if entry.type == "ok"]
     if invocations:
-        answers = [entry for entry in answers if isinstance(entry.value, list) and entry.f != "cas"]
+        # The completion of a cas is a list without a key if it repeats [expected replacement].
+        lists = [entry for entry in answers if isinstance(entry.value, list) and entry.f != "cas"]
+        need_keys = invocations + lists
+    else:
+        need_keys = answers
 
-    need_keys = invocations + answers
     if any(entry.key is not None or _key_value_pair(entry) is None for entry in need_keys):
         return False
     return any(isinstance(entry.value, list) for entry in need_keys)
@@ -294,7 +302,7 @@ def _key_value_pair(entry: HistoryEntry) -> tuple[Data, Data] | None:
     no key. A delete, and the invocation of a read, may give just the key.
     """
     match entry.value:
-        case EdnSet() | [None, *_] | bool():
+        case EdnSet() | [None, *_] | bool():  # Neither nil nor a boolean is ever a key.
             return None
         case [key, expected, replacement] if entry.f == "cas":
             return key, [expected, replacement]
@@ -304,7 +312,7 @@ def _key_value_pair(entry: HistoryEntry) -> tuple[Data, Data] | None:
             return (key, value) if is_answer else None
         case [key, value]:
             return key, value
-        case [key, value, version] if entry.type == "ok":
+        case [key, value, version] if entry.type == "ok":  # A value with its version.
             return key, [value, version]
         case int() | str() as key if entry.f in DELETES and not is_status(key):
             return key, None

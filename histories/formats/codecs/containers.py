@@ -26,12 +26,12 @@ from hearsay.histories.formats.codecs.base import (
     ObjectCodec,
     decoded_ok,
     outcome_without_answer,
+    report_unused_answer,
+    report_unused_argument,
     to_edn,
     to_elements,
     to_ordered_elements,
     to_scalar,
-    unused_answer,
-    unused_argument,
 )
 from hearsay.histories.formats.entry import Data, HistoryEntry, calls_of
 
@@ -72,7 +72,7 @@ class SetCodec(ObjectCodec):
             case Remove() | Contains(), bool() as was_there:
                 return decoded_ok(call, was_there)
             case Remove(), _:
-                return *decoded_ok(call, UNREPORTED), *unused_answer(argument, output, entry)
+                return *decoded_ok(call, UNREPORTED), *report_unused_answer(argument, output, entry)
             case Contains(), _:
                 raise CodecError("a :contains must return true or false", entry)
             case Add(element=element), False if entry.is_return_value:
@@ -113,8 +113,9 @@ class QueueCodec(ObjectCodec):
     that never came out.
 
     Attributes:
-        never_dequeued: The number of elements that never came out of a queue, by the entry number
-            of the invocation of its first drain of unknown outcome.
+        never_dequeued: Suppose that 5 elements went into a queue, 2 came out, and a drain timed
+            out.  It may have taken the other 3, so this maps the number of its invocation to 3.
+            Only the first such drain of each queue is here.
     """
 
     never_dequeued: Mapping[int, int] = field(default_factory=dict)
@@ -127,15 +128,15 @@ class QueueCodec(ObjectCodec):
         if all(entry.f != "drain" for entry in entries):
             return codec
 
-        queued: dict[str, Counter[Hashable]] = {}
+        remaining: dict[str, Counter[Hashable]] = {}
         first_info_drain: dict[str, int] = {}
         for invocation, completion in calls_of(entries):
             for decoded in codec.read(invocation, completion):
                 match decoded:
                     case DecodedOp(Enqueue(key=key, element=element), Ok() | Indeterminate()):
-                        queued.setdefault(key, Counter())[value_key(element)] += 1
+                        remaining.setdefault(key, Counter())[value_key(element)] += 1
                     case DecodedOp(Dequeue(key=key), Ok(values=(taken,))):
-                        queued.setdefault(key, Counter())[value_key(taken)] -= 1
+                        remaining.setdefault(key, Counter())[value_key(taken)] -= 1
                     case DecodedOp(Dequeue(key=key), Indeterminate()) if invocation.f == "drain":
                         first_info_drain.setdefault(key, invocation.number)
                     case _:
@@ -143,7 +144,8 @@ class QueueCodec(ObjectCodec):
 
         # Unary plus drops negative counts: elements that came out more often than they went in.
         never_dequeued = {
-            at: (+queued.get(key, Counter())).total() for key, at in first_info_drain.items()
+            number: (+remaining.get(key, Counter())).total()
+            for key, number in first_info_drain.items()
         }
         return replace(codec, never_dequeued=never_dequeued)
 
@@ -155,6 +157,7 @@ class QueueCodec(ObjectCodec):
         key, argument = self.split_key(invocation)
         key, taken = (key, None) if completion is None else self.split_answer(key, completion)
         if completion is None or completion.type != "ok":
+            # It stands for at least one dequeue, so that the call appears in the history.
             count = self.never_dequeued.get(invocation.number) or 1
             yield from [DecodedOp(Dequeue(key), outcome_without_answer(completion))] * count
         elif not isinstance(taken, list | None):
@@ -167,7 +170,7 @@ class QueueCodec(ObjectCodec):
             yield from (DecodedOp(Dequeue(key), Ok(to_scalar(element))) for element in taken)
         # A drain takes no argument, but its invocation may repeat the answer.
         if argument != taken:
-            yield from unused_argument(argument, invocation)
+            yield from report_unused_argument(argument, invocation)
 
     def decode_call(self, key: str, value: Data, invocation: HistoryEntry) -> Call:
         match invocation.f:

@@ -23,19 +23,19 @@ from hearsay.histories.formats.codecs.base import (
     decoded_ok,
     is_integer,
     normalize_number,
+    report_unused_argument,
+    report_unused_fields,
     require_int,
     to_scalar,
     to_text,
-    unused_argument,
-    unused_fields,
 )
 from hearsay.histories.formats.entry import Data, HistoryEntry
 
-_RETURN_SUMS: Final = frozenset({"", "read", "get", "increment", "inc", "txn"})
+_MAY_RETURN_SUMS: Final = frozenset({"", "read", "get", "increment", "inc", "txn"})
 """If one of these functions answers with a map, that holds the sums of several counters."""
 NON_NUMERIC_READ: Final = LeftOut("reads whose answer is not a number")
 _DIGITS: Final = re.compile(r"-?[0-9]{1,18}")
-_TOKENS: Final = ("fence", "token", "fencing-token")
+_TOKEN_FIELDS: Final = ("fence", "token", "fencing-token")
 
 
 class CounterCodec(ObjectCodec):
@@ -51,7 +51,7 @@ class CounterCodec(ObjectCodec):
     completion_fills_args: ClassVar = False
 
     def read(self, invocation: HistoryEntry, completion: HistoryEntry | None) -> Iterator[Decoded]:
-        returns_sums = invocation.f in _RETURN_SUMS or (
+        returns_sums = invocation.f in _MAY_RETURN_SUMS or (
             invocation.f == "add" and invocation.value is None
         )
         match completion:
@@ -64,7 +64,7 @@ class CounterCodec(ObjectCodec):
                 argument = invocation.value
                 named = argument if isinstance(argument, list | dict) else [argument]
                 if not {read.key for read in reads}.issuperset(map(to_text, named)):
-                    yield from unused_argument(invocation.value, invocation)
+                    yield from report_unused_argument(invocation.value, invocation)
             case _:
                 yield from super().read(invocation, completion)
 
@@ -82,20 +82,29 @@ class CounterCodec(ObjectCodec):
     def decode_answer(
         self, call: Call, argument: Data, output: Data, entry: HistoryEntry
     ) -> Iterable[Decoded]:
-        if isinstance(call, Read) and isinstance(output, str) and _DIGITS.fullmatch(output):
-            output = int(output)  # Stores such as Redis answer with a text.
-        is_number = is_integer(output) or isinstance(output, float)
+        if isinstance(call, Read):
+            return self._decode_read(call, output, entry)
+
         # If an increment has an amount, the answer normally repeats it: it is not the sum.
-        if is_number and (isinstance(call, Read) or argument is None):
+        if argument is None and _is_number(output):
             return decoded_ok(call, to_scalar(normalize_number(output)))
-        if isinstance(call, Increment):
-            return super().decode_answer(
-                call, normalize_number(argument), normalize_number(output), entry
-            )
-        if output is None:
-            # To leave out a final read would hide that the whole counter is gone.
-            return decoded_ok(call, None) if self.nil_is_absent or entry.final else (NIL_READ,)
-        return (NON_NUMERIC_READ,)
+        return super().decode_answer(
+            call, normalize_number(argument), normalize_number(output), entry
+        )
+
+    def _decode_read(self, call: Read, output: Data, entry: HistoryEntry) -> Iterable[Decoded]:
+        if isinstance(output, str) and _DIGITS.fullmatch(output):
+            output = int(output)  # Stores such as Redis answer with a text.
+        if _is_number(output):
+            return decoded_ok(call, to_scalar(normalize_number(output)))
+        if output is not None:
+            return (NON_NUMERIC_READ,)
+        # To leave out a final read of nil would hide that the whole counter is gone.
+        return decoded_ok(call, None) if self.nil_is_absent or entry.final else (NIL_READ,)
+
+
+def _is_number(value: Data) -> bool:
+    return is_integer(value) or isinstance(value, float)
 
 
 class LockCodec(ObjectCodec):
@@ -125,16 +134,20 @@ class LockCodec(ObjectCodec):
         assert isinstance(call, Acquire | Release), "a lock has only these calls"
         match output:
             case dict() if isinstance(call, Acquire):
-                tokens = [name for name in _TOKENS if is_integer(output.get(name))][:1]
-                yield from decoded_ok(call, *(to_scalar(output[name]) for name in tokens))
-                yield from unused_fields(output, *tokens)
+                field = next((name for name in _TOKEN_FIELDS if is_integer(output.get(name))), None)
+                if field is None:
+                    yield from decoded_ok(call)
+                    yield from report_unused_fields(output)
+                else:
+                    yield from decoded_ok(call, to_scalar(output[field]))
+                    yield from report_unused_fields(output, field)
             case _ if isinstance(call, Acquire) and argument is None and is_integer(output):
                 yield from decoded_ok(call, output)
             case _:
                 yield from super().decode_answer(call, argument, output, entry)
         # An argument that did not become the number of permits is reported as unused.
         if argument != call.permits:
-            yield from unused_argument(argument, entry)
+            yield from report_unused_argument(argument, entry)
 
 
 class UniqueIdCodec(ObjectCodec):

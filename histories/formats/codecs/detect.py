@@ -30,6 +30,7 @@ _CODECS: Final[tuple[Codec, ...]] = (
     KafkaCodec(),
     VersionedRegisterCodec(),
 )
+"""Of the codecs that fit a file equally well, the first is taken."""
 
 
 STOCK_VOCABULARY: Final = Vocabulary(

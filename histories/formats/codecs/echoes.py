@@ -8,7 +8,12 @@ from typing import ClassVar
 
 from hearsay.histories.calls.call import Call, Read, Txn, Write
 from hearsay.histories.formats.codec import Decoded, Vocabulary
-from hearsay.histories.formats.codecs.base import ObjectCodec, decoded_ok, to_scalar, unused_fields
+from hearsay.histories.formats.codecs.base import (
+    ObjectCodec,
+    decoded_ok,
+    report_unused_fields,
+    to_scalar,
+)
 from hearsay.histories.formats.codecs.transactions import REGISTER_TXNS
 from hearsay.histories.formats.entry import Data, HistoryEntry
 
@@ -38,6 +43,6 @@ class EchoCodec(ObjectCodec):
         self, call: Call, argument: Data, output: Data, entry: HistoryEntry
     ) -> Iterable[Decoded]:
         if isinstance(output, dict) and "echo" in output and output != argument:
-            extra = unused_fields(output, "echo", "type", "msg_id", "in_reply_to")
+            extra = report_unused_fields(output, "echo", "type", "msg_id", "in_reply_to")
             return *decoded_ok(call, to_scalar(output["echo"])), *extra
         return decoded_ok(call, to_scalar(output))

@@ -2,9 +2,10 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping, Sequence
+from collections import defaultdict
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
-from typing import ClassVar, Final, Self
+from typing import ClassVar, Final, Self, cast
 
 from msgspec import structs
 
@@ -13,10 +14,10 @@ from hearsay.histories.formats.codec import CodecError, Decoded, DecodedOp, Left
 from hearsay.histories.formats.codecs.base import (
     is_integer,
     outcome_without_answer,
+    report_unused_argument,
     to_edn,
     to_scalar,
     to_text,
-    unused_argument,
 )
 from hearsay.histories.formats.codecs.transactions import DEFAULT_STORE
 from hearsay.histories.formats.entry import Data, HistoryEntry
@@ -64,32 +65,25 @@ class KafkaCodec:
 
     def adapt_to(self, entries: Sequence[HistoryEntry]) -> Self:
         """Follow each consumer through the file, to find where each of its polls should start."""
-        consumers: dict[int, dict[str, int | None]] = {}  # For each process, its position by log.
-        subscribed: set[int] = set()
+        consumers = defaultdict[int, _Consumer](_Consumer)
         starts: dict[int, Mapping[str, int | None]] = {}
         for entry in entries:
-            positions = consumers.setdefault(entry.process, {})
+            consumer = consumers[entry.process]
             if entry.record and entry.record.get(_SEEK):
-                positions.update(dict.fromkeys(positions))  # All positions become unknown.
+                consumer.forget_positions()
 
             match entry:
                 case HistoryEntry(f="assign", type="ok" | "info", value=list() as logs):
-                    # After a call of unknown outcome, the consumer may not read the new logs.
-                    kept = [
-                        log for log in map(to_text, logs) if log in positions or entry.type == "ok"
-                    ]
-                    consumers[entry.process] = {log: positions.get(log) for log in kept}
-                    subscribed.discard(entry.process)
+                    consumer.assign(map(to_text, logs), is_certain=entry.type == "ok")
+                case HistoryEntry(f="subscribe", type="ok", value=list() as logs):
+                    consumer.subscribe(map(to_text, logs))
                 case HistoryEntry(f="subscribe"):
-                    subscribed.add(entry.process)
-                    positions.clear()
-                    if entry.type == "ok" and isinstance(entry.value, list):
-                        positions.update(dict.fromkeys(map(to_text, entry.value)))
+                    consumer.subscribe(())
                 case HistoryEntry(type="ok" | "fail" | "info") if entry.f not in _CONTROL:
-                    starts[entry.number] = dict(positions)
+                    starts[entry.number] = dict(consumer.positions)
                     # A consumer whose transaction does not commit goes back to where it was.
-                    if entry.type == "ok" and entry.process not in subscribed:
-                        positions.update(_next_offsets(entry))
+                    if entry.type == "ok":
+                        consumer.advance(entry)
                 case _:
                     pass
         return replace(self, starts=starts)
@@ -106,37 +100,68 @@ class KafkaCodec:
             yield _decode_offset_txn(entry, completion)
             return
 
-        sends = [
-            _decode_send(step, is_completion=is_completion)
-            for step in _steps(entry)
-            if step[0] == "send"
-        ]
-        steps = tuple(send for send, _ in sends)
-        offsets = [offset for _, offset in sends]
-
-        starts = dict(self.starts.get(entry.number, {}))
-        polls: list[Poll] = []
-        seen: list[Value] = []
-        for log, messages in _polled_messages(entry):
-            polls.append(Poll(log, starts.pop(log, None)))
-            seen.append(tuple(to_scalar(part) for message in messages for part in message))
-
-        if completion is not None and completion.type == "ok":
-            if not polls and any(step[0] == "poll" for step in _steps(entry)):
-                # The consumer got nothing from any of the logs that it reads.
-                polls = [Poll(log, start) for log, start in starts.items()]
-                seen = [()] * len(polls)
-            yield DecodedOp(Txn(DEFAULT_STORE, (*steps, *polls)), Ok(*offsets, *seen))
+        sends, offsets = _decode_sends(entry, is_completion=is_completion)
+        is_ok = completion is not None and completion.type == "ok"
+        polls, messages = self._decode_polls(entry, is_ok=is_ok)
+        txn = Txn(DEFAULT_STORE, (*sends, *polls))
+        if is_ok:
+            yield DecodedOp(txn, Ok(*offsets, *messages))
             # In a file that has only completions, each one is its own invocation.
             if invocation.value is not None and invocation is not completion:
-                yield from _missing_from_completion(invocation, entry, steps)
+                yield from _missing_from_completion(invocation, entry, sends)
             return
 
         # Even a transaction that did not end "ok" may have polled, or have learned some offsets.
         outcome = outcome_without_answer(completion)
         if polls or any(offset is not None for offset in offsets):
-            outcome = structs.replace(outcome, partial=(*offsets, *seen))
-        yield DecodedOp(Txn(DEFAULT_STORE, (*steps, *polls)), outcome)
+            outcome = structs.replace(outcome, partial=(*offsets, *messages))
+        yield DecodedOp(txn, outcome)
+
+    def _decode_polls(self, entry: HistoryEntry, *, is_ok: bool) -> tuple[list[Poll], list[Value]]:
+        """Return a ``Poll`` for each log that was polled, and the answer to each."""
+        starts = dict(self.starts.get(entry.number, {}))
+        polls: list[Poll] = []
+        answers: list[Value] = []
+        for log, messages in _polled_messages(entry):
+            # Only the first poll of a log in this transaction has a known start.
+            polls.append(Poll(log, starts.pop(log, None)))
+            answers.append(tuple(to_scalar(part) for message in messages for part in message))
+
+        has_polled = any(step[0] == "poll" for step in _steps(entry))
+        if is_ok and has_polled and not polls:
+            # The consumer got nothing from any of the logs that it reads.
+            return [Poll(log, start) for log, start in starts.items()], [()] * len(starts)
+        return polls, answers
+
+
+@dataclass(slots=True)
+class _Consumer:
+    """The logs that one process reads.
+
+    Attributes:
+        positions: For each log, the offset at which the next poll starts; ``None`` if unknown.
+        is_subscribed: True if the system may change the positions at any time.
+    """
+
+    positions: dict[str, int | None] = field(default_factory=dict)
+    is_subscribed: bool = False
+
+    def forget_positions(self) -> None:
+        self.positions = dict.fromkeys(self.positions)
+
+    def assign(self, logs: Iterable[str], *, is_certain: bool) -> None:
+        # After a call of unknown outcome, the consumer may not read the new logs.
+        kept = [log for log in logs if is_certain or log in self.positions]
+        self.positions = {log: self.positions.get(log) for log in kept}
+        self.is_subscribed = False
+
+    def subscribe(self, logs: Iterable[str]) -> None:
+        self.positions = dict.fromkeys(logs)
+        self.is_subscribed = True
+
+    def advance(self, completion: HistoryEntry) -> None:
+        if not self.is_subscribed:
+            self.positions.update(_next_offsets(completion))
 
 
 class LogCodec(KafkaCodec):
@@ -157,21 +182,22 @@ class LogCodec(KafkaCodec):
 def _steps(entry: HistoryEntry) -> list[list[Data]]:
     """Return the steps of a transaction.  A single send or poll is a transaction of one step."""
     match entry.value:
-        case list() as steps if all(isinstance(step, list) and step for step in steps):
-            known = [step for step in steps if isinstance(step, list)]
+        case list() as value if all(isinstance(step, list) and step for step in value):
+            steps = cast("list[list[Data]]", value)
         case [key, message] if entry.f == "send":
-            known = [["send", key, message]]
+            steps = [["send", key, message]]
         case None | dict() if entry.f == "poll":
-            known = [["poll", entry.value]]
+            steps = [["poll", entry.value]]
         case _:
             raise CodecError("a transaction needs steps like [[:send key message] [:poll]]", entry)
-    for step in known:
-        if step[0] != "poll" and (step[0] not in ("send", *_OFFSET_STEPS) or len(step) != 3):
+    for step in steps:
+        is_triple = step[0] in ("send", *_OFFSET_STEPS) and len(step) == 3
+        if not (step[0] == "poll" or is_triple):
             raise CodecError(
                 f"{to_edn(step)[:60]} is not a possible step; use [:send key message] or [:poll]",
                 entry,
             )
-    return known
+    return steps
 
 
 def _decode_offset_txn(entry: HistoryEntry, completion: HistoryEntry | None) -> DecodedOp:
@@ -196,6 +222,15 @@ def _decode_offset_txn(entry: HistoryEntry, completion: HistoryEntry | None) -> 
     return DecodedOp(Txn(DEFAULT_STORE, tuple(steps)), outcome)
 
 
+def _decode_sends(
+    entry: HistoryEntry, *, is_completion: bool
+) -> tuple[list[Send], list[int | None]]:
+    """Return the sends of a transaction, and the offset of each."""
+    steps = (step for step in _steps(entry) if step[0] == "send")
+    decoded = [_decode_send(step, is_completion=is_completion) for step in steps]
+    return [send for send, _ in decoded], [offset for _, offset in decoded]
+
+
 def _decode_send(step: list[Data], *, is_completion: bool) -> tuple[Send, int | None]:
     """Convert a ``:send`` step to (``Send``, offset); the offset is ``None`` if unknown."""
     match step[2]:
@@ -216,7 +251,7 @@ def _missing_from_completion(
         # A poll takes no argument.  Some tools copy its answer into the invocation, which is fine.
         has_argument = step[0] == "poll" and any(step[1:])
         if has_argument and step not in _steps(completion):
-            yield from unused_argument(step[1:], invocation)
+            yield from report_unused_argument(step[1:], invocation)
 
 
 def _next_offsets(entry: HistoryEntry) -> Iterator[tuple[str, int]]:
@@ -226,8 +261,11 @@ def _next_offsets(entry: HistoryEntry) -> Iterator[tuple[str, int]]:
     except CodecError:
         return  # ``read`` will raise the same error.
     for log, messages in polled:
-        if messages and is_integer(messages[-1][0]):
-            yield log, messages[-1][0] + 1
+        if not messages:
+            continue
+        last_offset, _ = messages[-1]
+        if is_integer(last_offset):
+            yield log, last_offset + 1
 
 
 def _polled_messages(entry: HistoryEntry) -> Iterator[tuple[str, list[list[Data]]]]:

@@ -26,9 +26,9 @@ from hearsay.histories.formats.codecs.base import (
     fills_in,
     is_same,
     outcome_without_answer,
+    report_unused_answer,
     to_edn,
     to_scalar,
-    unused_answer,
 )
 from hearsay.histories.formats.codecs.write_inference import (
     Interpretation,
@@ -69,14 +69,14 @@ class RegisterCodec(ObjectCodec):
     stored. Each way to read all such writes of a file is an *interpretation*.
 
     Attributes:
-        written: The key and value of every invocation of a write.
+        keys_holding_not_found: The keys to which somebody wrote the text "not-found".
         interpretations: What the writes may have stored; this codec goes by the first.
-        has_inserts: False if ``:insert`` adds an element to a collection in this file.
+        inserts_are_cas: False if ``:insert`` adds an element to a collection in this file.
     """
 
-    written: frozenset[tuple[str, Scalar]] = frozenset()
+    keys_holding_not_found: frozenset[str] = frozenset()
     interpretations: Sequence[Interpretation] = (Interpretation(),)
-    has_inserts: bool = True
+    inserts_are_cas: bool = True
 
     vocabulary: ClassVar = Vocabulary(frozenset({"read", "write", "cas"}))
     default_key: ClassVar = "register"
@@ -89,19 +89,28 @@ class RegisterCodec(ObjectCodec):
         if not functions.isdisjoint((*DELETES, *_INSERTS)):
             codec = codec.with_nil_reads()
         if not functions.isdisjoint(_INSERTS):
-            codec = replace(codec, has_inserts=codec.inserts_create_keys(entries))
+            codec = replace(codec, inserts_are_cas=codec.inserts_create_keys(entries))
 
         writes = [entry for entry in entries if entry.f in _WRITES and entry.type == "invoke"]
-        written = frozenset((key, to_scalar(value)) for key, value in map(codec.split_key, writes))
-        return replace(codec, written=written, interpretations=codec.interpret_writes(entries))
+        keys = {key for key, value in map(codec.split_key, writes) if value == _NOT_FOUND}
+        return replace(
+            codec,
+            keys_holding_not_found=frozenset(keys),
+            interpretations=codec.interpret_writes(entries),
+        )
 
     def interpret_writes(self, entries: Sequence[HistoryEntry]) -> Sequence[Interpretation]:
-        """Return what the writes may have stored, if some answer with more than "done"."""
-        sent = list(self.write_attempts(entries))
-        if all(write.answer is None for write in sent):
+        """Return the interpretations of the writes, the likeliest first.
+
+        If all writes only answer "done", there is just one.
+        """
+        writes = list(self.write_attempts(entries))
+        answered = [write for write in writes if write.answer is not None]
+        if not answered:
             return self.interpretations
-        if writes_return_old_values(sent):
-            entry = next(write.ok for write in sent if write.ok and write.answer is not None)
+        if writes_return_old_values(writes):
+            entry = answered[0].completion
+            assert entry is not None
             raise CodecError(
                 "most writes answer with the value of another write; if writes return the old"
                 f" value, use --rename {entry.f}=swap",
@@ -115,10 +124,10 @@ class RegisterCodec(ObjectCodec):
                 reads.append(ObservedValue(entry.number, key, value))
             elif entry.f == "cas" and type(value) is list and value:
                 swapped.append(ObservedValue(entry.number, key, value[-1]))
-        return rank_interpretations(sent, reads, swapped)
+        return rank_interpretations(writes, reads, swapped)
 
     def inserts_create_keys(self, entries: Sequence[HistoryEntry]) -> bool:
-        """Return whether inserts may create registers; if reads return more, they fill a set."""
+        """Return whether ``:insert 3`` creates a register; if a read has [3 4], it fills a set."""
         inserted = [self.split_key(entry)[1] for entry in entries if entry.f in _INSERTS]
         # If lists are inserted, then a read of a list may well return a register's one value.
         if any(isinstance(value, list) for value in inserted):
@@ -137,9 +146,9 @@ class RegisterCodec(ObjectCodec):
                 yield WriteAttempt(invocation.number, key, argument)
             elif completion.type == "ok":
                 key, output = self.split_answer(key, completion)
-                says_more_than_done = any(unused_answer(argument, output, completion))
-                if not says_more_than_done or output is False or _is_previous(output):
-                    output = None  # ``decode_answer`` understands these answers.
+                is_understood = output is False or _is_previous(output)  # See ``decode_answer``.
+                if is_understood or not _says_more_than_done(argument, output, completion):
+                    output = None
                 yield WriteAttempt(invocation.number, key, argument, output, completion)
 
     def alternatives(self) -> Iterator[Self]:
@@ -172,38 +181,29 @@ class RegisterCodec(ObjectCodec):
         return (write,) if fills_in(value, argument) else (write, CORRECTED_WRITE)
 
     def decode_call(self, key: str, value: Data, invocation: HistoryEntry) -> Call:
+        if invocation.f in _READS:
+            return Read(key)
+        if invocation.f in _WRITES or invocation.f in _SWAPS:
+            return Write(key, to_scalar(value))
+        if invocation.f in DELETES:
+            return Write(key, self.absent)
+        if invocation.f in _INSERTS and self.inserts_are_cas:
+            return CompareAndSet(key, self.absent, to_scalar(value))
+        if invocation.f != "cas":
+            raise self.unknown_function(invocation)
+
         match value:
-            case _ if invocation.f in _READS:
-                return Read(key)
-            case _ if invocation.f in _WRITES or invocation.f in _SWAPS:
-                return Write(key, to_scalar(value))
-            case _ if invocation.f in DELETES:
-                return Write(key, self.absent)
-            case _ if invocation.f in _INSERTS and self.has_inserts:
-                return CompareAndSet(key, self.absent, to_scalar(value))
-            case [expected, replacement] if invocation.f == "cas":
+            case [expected, replacement]:
                 return CompareAndSet(key, to_scalar(expected), to_scalar(replacement))
-            case _ if invocation.f == "cas":
-                raise CodecError(
-                    "a compare-and-set needs two values, [expected replacement]", invocation
-                )
             case _:
-                raise self.unknown_function(invocation)
+                problem = "a compare-and-set needs two values, [expected replacement]"
+                raise CodecError(problem, invocation)
 
     def decode_answer(
         self, call: Call, argument: Data, output: Data, entry: HistoryEntry
     ) -> Iterable[Decoded]:
         if isinstance(call, Read):
-            if self.interpretations[0].has_versions and type(output) is list and None in output:
-                output = None  # An absent key may have a version, as in [0 nil].
-            # The answer "not-found" means that the key was absent, unless somebody wrote that text.
-            result = entry.error if output is None else to_scalar(output)
-            if result == _NOT_FOUND and (call.key, result) not in self.written:
-                return decoded_ok(call, None)
-            if output is None and not self.nil_is_absent:
-                return (NIL_READ,)
-            return decoded_ok(call, to_scalar(output))
-
+            return self._decode_read(call, output, entry)
         if _is_previous(output) and not is_same(output, argument):
             return self.as_cas(call, to_scalar(output[PREVIOUS]))
         match call:
@@ -222,6 +222,18 @@ class RegisterCodec(ObjectCodec):
             call = CompareAndSet(call.key, old, call.value)
         return decoded_ok(call, old)
 
+    def _decode_read(self, call: Read, output: Data, entry: HistoryEntry) -> Iterable[Decoded]:
+        has_versions = self.interpretations[0].has_versions
+        if has_versions and type(output) is list and None in output:
+            output = None  # An absent key may have a version, as in [0 nil].
+
+        says_not_found = (entry.error if output is None else output) == _NOT_FOUND
+        if says_not_found and call.key not in self.keys_holding_not_found:
+            return decoded_ok(call, None)
+        if output is None and not self.nil_is_absent:
+            return (NIL_READ,)
+        return decoded_ok(call, to_scalar(output))
+
     def _decode_delete(
         self, call: Write, argument: Data, output: Data, entry: HistoryEntry
     ) -> Iterator[Decoded]:
@@ -238,7 +250,7 @@ class RegisterCodec(ObjectCodec):
             if self.absent is None:
                 # A compare-and-set from nil that fails says just this: the key held something.
                 yield DecodedOp(CompareAndSet(call.key, None, None), Ok(UNREPORTED))
-        yield from unused_answer(argument, output, entry)
+        yield from report_unused_answer(argument, output, entry)
 
 
 class StringCodec(RegisterCodec):
@@ -269,6 +281,10 @@ class StringCodec(RegisterCodec):
         return super().as_cas(call, old)
 
 
+def _says_more_than_done(argument: Data, output: Data, entry: HistoryEntry) -> bool:
+    return bool(list(report_unused_answer(argument, output, entry)))
+
+
 def _is_previous(output: Data) -> TypeGuard[dict[Data, Data]]:
     return isinstance(output, dict) and list(output) == [PREVIOUS]
 
@@ -284,8 +300,8 @@ def _decode_cas(
     """Return a compare-and-set that ended "ok", which means "swapped" unless it answered false."""
     if output is False:
         return decoded_ok(call, UNREPORTED)
-    says_more_than_done = any(unused_answer(argument, output, entry))
-    if says_more_than_done and not is_same(to_scalar(output), call.replacement):
+    is_new_value = is_same(to_scalar(output), call.replacement)
+    if _says_more_than_done(argument, output, entry) and not is_new_value:
         raise CodecError(
             f"a compare-and-set answers {to_edn(output)[:40]},"
             " which does not say whether it swapped;"

@@ -36,12 +36,12 @@ from hearsay.histories.formats.codecs.base import (
     fills_in,
     is_status,
     outcome_without_answer,
+    report_unused_argument,
     to_edn,
     to_elements,
     to_ordered_elements,
     to_scalar,
     to_text,
-    unused_argument,
 )
 from hearsay.histories.formats.entry import Data, EdnSet, HistoryEntry, calls_of
 
@@ -52,8 +52,19 @@ UNREPORTED_READS: Final = LeftOut(
     "transactions whose :ok does not say what was read, but for their writes"
 )
 
+_WRITE_STEPS: Final = ("w", "write", "insert", "update", "delete", "init")
+_READ_STEPS: Final = ("r", "read", "rp")  # "rp" is a predicate read.
+_STEPS_WITH_ROWS: Final = ("rp", "init")
+"""The steps whose value is a map from keys to values."""
 
-class _FileSteps:
+_STEP_SYNTAX: Final = {
+    "read": "[:r key value]",
+    "append": "[:append key element]",
+    "write": "[:w key value]",
+}
+
+
+class _FileIndex:
     """The steps of all transactions in a file, which are looked at only if that is needed.
 
     Some steps cannot be understood by themselves. For example, only a later read shows whether an
@@ -65,33 +76,39 @@ class _FileSteps:
 
     def row_key(self, key: Data) -> Data:
         """Return the key that a map of rows means.  JSON writes "2" there for 2, or for 2.0."""
-        if not isinstance(key, str) or to_edn(key) in self._keys:
+        if not isinstance(key, str) or to_edn(key) in self._key_texts:
             return key
         try:
             meanings = json.loads(key), json.loads(key, parse_int=float)
         except ValueError:
             return key
-        return next((meaning for meaning in meanings if to_edn(meaning) in self._keys), key)
+        return next((meaning for meaning in meanings if to_edn(meaning) in self._key_texts), key)
 
-    def was_read(self, store: Data, key: Data, value: Data) -> bool:
+    def read_proves_write(self, store: Data, key: Data, value: Data) -> bool:
         """Return whether some read saw ``value`` in ``key``, and only one step writes that."""
         name, text = to_edn([store, key]), to_edn(value)
-        return value is not None and (name, text) in self._seen and self._written[name][text] == 1
+        return (
+            value is not None
+            and (name, text) in self._values_read
+            and self._written[name][text] == 1
+        )
 
-    def is_free(self, store: Data, key: Data) -> bool:
+    def has_no_rival_writer(self, store: Data, key: Data) -> bool:
         """Return whether some read found ``key`` absent, and only one step may have filled it."""
         name = to_edn([store, key])
-        return (name, "nil") in self._seen and self._written[name].total() == 1
+        return (name, "nil") in self._values_read and self._written[name].total() == 1
 
     @cached_property
-    def _keys(self) -> frozenset[str]:
+    def _key_texts(self) -> frozenset[str]:
+        """Return the EDN of each key that a step names."""
         steps = (step for entry in self._entries for step in _raw_steps(entry))
-        return frozenset(to_edn(key) for f, key, _ in steps if f not in ("rp", "init"))
+        return frozenset(to_edn(key) for f, key, _ in steps if f not in _STEPS_WITH_ROWS)
 
     @cached_property
-    def _seen(self) -> frozenset[tuple[str, str]]:
+    def _values_read(self) -> frozenset[tuple[str, str]]:
+        """Return (EDN of [store key], EDN of the value) for each answered read."""
         entries = (entry for entry in self._entries if entry.type == "ok")
-        return frozenset(read for entry in entries for read in self._accesses(entry, _READS))
+        return frozenset(read for entry in entries for read in self._accesses(entry, _READ_STEPS))
 
     @cached_property
     def _written(self) -> defaultdict[str, Counter[str]]:
@@ -104,17 +121,17 @@ class _FileSteps:
             entry = invocation
             if end is not None and end.type == "ok" and any(_raw_steps(end)):
                 entry = end
-            for name, value in self._accesses(entry, _WRITES):
+            for name, value in self._accesses(entry, _WRITE_STEPS):
                 written[name][value] += 1
         return written
 
     def _accesses(self, entry: HistoryEntry, kinds: Sequence[str]) -> Iterator[tuple[str, str]]:
         """Yield ([store key], value) as EDN for the steps of these kinds, and the rows in them."""
-        store, _ = _split(entry)
+        store, _ = _split_store(entry)
         for f, key, value in _raw_steps(entry):
             if f in kinds:
                 pairs = [(key, value)]
-                if f in ("rp", "init") and isinstance(value, dict):
+                if f in _STEPS_WITH_ROWS and isinstance(value, dict):
                     pairs = [(self.row_key(row), held) for row, held in value.items()]
                 yield from ((to_edn([store, row]), to_edn(held)) for row, held in pairs)
 
@@ -123,20 +140,17 @@ class _FileSteps:
 class TxnCodec:
     """A codec that treats any list of steps, like ``[[:r x nil] [:w y 1]]``, as a transaction.
 
-    The name in ``:f`` does not matter, except for ``:insert`` from Jepsen's test of predicate
-    reads. There ``[k [a b]]`` describes a key with two cells, and nil leaves a cell alone. So
-    ``:insert [k [nil 7]]`` is the transaction "if both cells of k are empty, set the second to 7".
+    The name in ``:f`` does not matter. These dialects are read, too:
 
-    The steps ``[:insert k v]`` and ``[:update k v]`` of Jepsen's SQL library are writes that may
-    find nothing to do. Their completion then leaves them out. An insert that is done has also
-    read that its key was absent. If the outcome is unknown, a step counts as done once it was read.
-
-    Elle's test of predicates adds ``[:delete k]``, and ``[:rp predicate {k v ...}]`` for a scan.
-    The predicate is ``:true``, ``[:= v]``, ``[:mod m r]``, or Hearsay's own ``[:range first end]``.
-    Its call ``:init {k v ...}`` gives the initial state.
-
-    With Jepsen's independent keys the value is ``[store steps]``, and each store has keys of its
-    own. Key x of store 3 is named "3 x".
+    1. Jepsen's SQL library has the steps ``[:insert k v]`` and ``[:update k v]``. They may find
+       nothing to do, and the completion then leaves them out. An insert that is done has also read
+       that its key was absent. If the outcome is unknown, a step counts as done once it was read.
+    2. Elle's test of predicates has ``[:delete k]``, and ``[:rp predicate {k v ...}]`` for a scan.
+       The predicate is ``:true``, ``[:= v]``, ``[:mod m r]``, or our own ``[:range first end]``.
+       Its call ``:init {k v ...}`` gives the initial state.
+    3. Jepsen's test of predicate reads has the call ``:insert [k [a b]]``; see ``_insertion``.
+    4. With Jepsen's independent keys the value is ``[store steps]``, and each store has keys of its
+       own. Key x of store 3 is named "3 x".
 
     Attributes:
         writes: The steps allowed besides reads: "append" (lists), "write" (registers), or both.
@@ -144,41 +158,46 @@ class TxnCodec:
 
     writes: tuple[str, ...]
     keys: KeyNames = field(default_factory=KeyNames, compare=False, repr=False)
-    steps: _FileSteps = field(default_factory=_FileSteps, compare=False, repr=False)
+    file: _FileIndex = field(default_factory=_FileIndex, compare=False, repr=False)
+
+    @property
+    def has_only_registers(self) -> bool:
+        """Return whether the keys hold single values, as scans and ``:init`` require."""
+        return self.writes == ("write",)
 
     @property
     def vocabulary(self) -> Vocabulary:
         """Return the allowed calls: transactions whose steps are reads or in ``self.writes``."""
-        scans = ("scan",) if self == REGISTER_TXNS else ()
+        scans = ("scan",) if self.has_only_registers else ()
         return Vocabulary(frozenset({"txn"}), steps=frozenset({"read", *scans, *self.writes}))
 
     def adapt_to(self, entries: Sequence[HistoryEntry]) -> Self:
-        return replace(self, keys=KeyNames(), steps=_FileSteps(entries))
+        return replace(self, keys=KeyNames(), file=_FileIndex(entries))
 
     def read(self, invocation: HistoryEntry, completion: HistoryEntry | None) -> Iterator[Decoded]:
-        store, argument = _split(invocation)
-        if invocation.f == "init" and isinstance(argument, dict) and self == REGISTER_TXNS:
-            argument = [["w", self.steps.row_key(key), value] for key, value in argument.items()]
+        store, argument = _split_store(invocation)
+        if invocation.f == "init" and isinstance(argument, dict) and self.has_only_registers:
+            argument = [["w", self.file.row_key(key), value] for key, value in argument.items()]
             if completion is not None and completion.type == "ok":
-                setup = self._txn(store, self._steps(argument, invocation), invocation)
+                setup = self._txn(store, self._parse_steps(argument, invocation), invocation)
                 return iter([InitialValues(setup)])
             # An ``:init`` that did not end "ok" is an ordinary transaction of writes.
 
         if completion is None or completion.type != "ok":
             return self._read_unanswered(store, argument, invocation, completion)
-        _, output = _split(completion)
+        _, output = _split_store(completion)
         if output is None or is_status(output):
-            txn = self._txn(store, self._steps(argument, invocation), invocation)
+            txn = self._txn(store, self._parse_steps(argument, invocation), invocation)
             return _with_status(txn, output)
         return self._read_answered(store, argument, invocation, completion)
 
     def _read_unanswered(
         self, store: Data, argument: Data, invocation: HistoryEntry, completion: HistoryEntry | None
     ) -> Iterator[Decoded]:
-        steps = self._steps(argument, invocation)
+        steps = self._parse_steps(argument, invocation)
         outcome = outcome_without_answer(completion)
         txn = self._txn(store, steps, invocation)
-        if isinstance(outcome, Indeterminate) and any(map(_is_sql, steps)):
+        if isinstance(outcome, Indeterminate) and any(map(_may_do_nothing, steps)):
             yield from self._unknown_sql(store, steps, outcome, invocation)
         else:
             yield DecodedOp(txn, outcome)
@@ -187,39 +206,38 @@ class TxnCodec:
         self, store: Data, argument: Data, invocation: HistoryEntry, completion: HistoryEntry
     ) -> Iterator[Decoded]:
         """Read a transaction whose completion repeats its steps, with the results of the reads."""
-        completed_store, output = _split(completion)
+        completed_store, output = _split_store(completion)
         if completed_store is None:
             completed_store = store
-        invoked_steps = [] if argument is None else self._steps(argument, invocation)
-        steps = self._steps(output, completion)
-        if any(map(_is_sql, invoked_steps)):
-            invoked_steps = _effective_steps(invoked_steps, steps)
+        invoked_steps = [] if argument is None else self._parse_steps(argument, invocation)
+        completed_steps = self._parse_steps(output, completion)
+        if any(map(_may_do_nothing, invoked_steps)):
+            invoked_steps = _effective_steps(invoked_steps, completed_steps)
 
         # The completion may differ from the invocation only where that has nil.
         invoked = None if argument is None else self._txn(store, invoked_steps, invocation)
-        txn = self._txn(completed_store, steps, completion)
+        txn = self._txn(completed_store, completed_steps, completion)
         if invoked is not None and txn != invoked:
             only_fills_in = txn.key == invoked.key and fills_in(output, argument)
             if not only_fills_in:
                 problem = "the completion and the invocation have different steps"
                 raise CodecError(problem, completion)
 
-        done = [part for step in steps for part in _with_implied_read(step)]
-        if len(done) > len(steps):
-            txn = self._txn(completed_store, done, completion)
-        yield DecodedOp(txn, Ok(*self._answers(completed_store, done, completion)))
+        all_steps = [part for step in completed_steps for part in _with_implied_read(step)]
+        if len(all_steps) > len(completed_steps):
+            txn = self._txn(completed_store, all_steps, completion)
+        yield DecodedOp(txn, Ok(*self._answers(completed_store, all_steps, completion)))
 
-        # The invocation of a read should have no value, an empty one, or that of its completion.
-        for step, completed in zip(invoked_steps, steps, strict=False):
-            if step[0] in _READS and step[2:] not in ([], [None], [[]], [{}], completed[2:]):
-                yield from unused_argument(step[2], invocation)
+        for step, completed in zip(invoked_steps, completed_steps, strict=False):
+            if step[0] in _READ_STEPS and _has_stray_argument(step, completed):
+                yield from report_unused_argument(step[2], invocation)
 
     def _answers(self, store: Data, steps: list[list[Data]], entry: HistoryEntry) -> list[Value]:
         answers = []
         for step in steps:
             if step[0] == "rp":
                 answers.append(self._rows(store, step, entry))
-            elif step[0] in _READS:
+            elif step[0] in _READ_STEPS:
                 answers.append(self._read_value(step, entry))
         return answers
 
@@ -232,29 +250,31 @@ class TxnCodec:
         first operation has only the writes that took effect if the transaction did. Each other
         write follows as an operation of its own.
         """
-        together: list[list[Data]] = []
+        atomic_steps: list[list[Data]] = []
         uncertain: list[list[Data]] = []
         for step in steps:
-            if step[0] in _READS:
+            if step[0] in _READ_STEPS:
                 continue
-            if not _is_sql(step):
-                together.append(step)
-            elif self.steps.was_read(store, *step[1:]):
-                together += _with_implied_read(step)
-            elif step[0] == "insert" and self.steps.is_free(store, step[1]):
-                together.append(step)  # No other row can have been in its way.
+            if not _may_do_nothing(step):
+                atomic_steps.append(step)
+            elif self.file.read_proves_write(store, *step[1:]):
+                atomic_steps += _with_implied_read(step)
+            elif step[0] == "insert" and self.file.has_no_rival_writer(store, step[1]):
+                atomic_steps.append(step)  # No other row can have been in its way.
             else:
                 uncertain.append(step)
 
-        if together:
+        if atomic_steps:
             # An insert whose value was read took effect, and so it found its key absent.
-            absent = tuple(None for step in together if step[0] in _READS)
-            known = Indeterminate(outcome.reason, absent, Code.TOOK_EFFECT) if absent else outcome
-            yield DecodedOp(self._txn(store, together, entry), known)
+            implied_answers = tuple(None for step in atomic_steps if step[0] in _READ_STEPS)
+            atomic_outcome = outcome
+            if implied_answers:
+                atomic_outcome = Indeterminate(outcome.reason, implied_answers, Code.TOOK_EFFECT)
+            yield DecodedOp(self._txn(store, atomic_steps, entry), atomic_outcome)
         yield from (DecodedOp(self._txn(store, [step], entry), outcome) for step in uncertain)
 
     def _txn(self, store: Data, steps: list[list[Data]], entry: HistoryEntry) -> Txn:
-        micro = tuple(self._step(store, step, entry) for step in steps)
+        micro = tuple(self._to_micro_op(store, step, entry) for step in steps)
         return Txn(DEFAULT_STORE if store is None else self.keys.of(store), micro)
 
     def _read_value(self, step: list[Data], entry: HistoryEntry) -> Value:
@@ -270,14 +290,14 @@ class TxnCodec:
         """Return the answer to a predicate read, in the form that ``Scan`` has."""
         if len(step) < 3 or not isinstance(rows := step[2], dict):
             raise CodecError("a predicate read must return a map from keys to values", entry)
-        names = (self._name(store, self.steps.row_key(key)) for key in rows)
+        names = (self._name(store, self.file.row_key(key)) for key in rows)
         pairs = zip(names, map(to_scalar, rows.values()), strict=True)
         return tuple(part for pair in pairs for part in pair)
 
     def _name(self, store: Data, key: Data) -> str:
         return self.keys.of(key if store is None else [store, key])
 
-    def _steps(self, value: Data, entry: HistoryEntry) -> list[list[Data]]:
+    def _parse_steps(self, value: Data, entry: HistoryEntry) -> list[list[Data]]:
         match value:
             case [key, [None, element]] if entry.f == "insert":
                 return self._insertion(key, "b", element)
@@ -291,13 +311,13 @@ class TxnCodec:
     def _insertion(self, key: Data, cell: str, element: Data) -> list[list[Data]]:
         """Translate an ``:insert`` of Jepsen's predicate test into the steps of a transaction.
 
-        That test gives each key two cells, "a" and "b". The steps read both as empty, and then
-        write one.
+        That test gives each key two cells, "a" and "b", and nil leaves a cell alone. So
+        ``:insert [k [nil 7]]`` means "if both cells of k are empty, set the second to 7".
         """
         cells: list[list[Data]] = [["r", f"{to_text(key)}.{name}"] for name in ("a", "b")]
         return [*cells, [self.writes[0], f"{to_text(key)}.{cell}", element]]
 
-    def _step(self, store: Data, step: list[Data], entry: HistoryEntry) -> MicroOp:
+    def _to_micro_op(self, store: Data, step: list[Data], entry: HistoryEntry) -> MicroOp:
         match step:
             case ["r" | "read", key] | ["r" | "read", key, _]:
                 return Read(self._name(store, key))
@@ -307,11 +327,18 @@ class TxnCodec:
                 return Write(self._name(store, key), to_scalar(value))
             case ["delete", key] | ["delete", key, None] if "write" in self.writes:
                 return Write(self._name(store, key), None)
-            case ["rp", predicate] | ["rp", predicate, _] if self == REGISTER_TXNS:
+            case ["rp", predicate] | ["rp", predicate, _] if self.has_only_registers:
                 return _scan(store, predicate)
             case _:
                 known = " or ".join(_STEP_SYNTAX[write] for write in ("read", *self.writes))
                 raise CodecError(f"{to_edn(step)[:60]} is not a possible step; use {known}", entry)
+
+
+def _has_stray_argument(invoked_read: list[Data], completed_read: list[Data]) -> bool:
+    """Return whether a read was invoked with a value that is neither empty nor its answer."""
+    argument = invoked_read[2:]
+    is_empty = argument in ([], [None], [[]], [{}])
+    return not is_empty and argument != completed_read[2:]
 
 
 def _with_status(txn: Txn, status: Data) -> Iterator[Decoded]:
@@ -354,7 +381,7 @@ def _writes_of(txn: Txn) -> tuple[MicroOp, ...]:
     return tuple(step for step in txn.micro if not isinstance(step, Read | Scan))
 
 
-def _is_sql(step: list[Data]) -> bool:
+def _may_do_nothing(step: list[Data]) -> bool:
     """Return whether ``step`` is an insert or an update, which may find nothing to do."""
     return step[:1] in (["insert"], ["update"])
 
@@ -364,14 +391,14 @@ def _effective_steps(invoked: list[list[Data]], completed: list[list[Data]]) -> 
     kept: list[list[Data]] = []
     for step in invoked:
         # An SQL step was done if the completion has it in the next position.
-        if not _is_sql(step) or completed[len(kept) : len(kept) + 1] == [step]:
+        if not _may_do_nothing(step) or completed[len(kept) : len(kept) + 1] == [step]:
             kept.append(step)
     return kept
 
 
 def _raw_steps(entry: HistoryEntry) -> Iterator[tuple[Data, Data, Data]]:
     """Yield (f, key, value) for each well-formed step; an ``:init`` is one step with its rows."""
-    _, steps = _split(entry)
+    _, steps = _split_store(entry)
     if isinstance(steps, dict):
         yield entry.f, None, steps
     elif isinstance(steps, list):
@@ -380,12 +407,12 @@ def _raw_steps(entry: HistoryEntry) -> Iterator[tuple[Data, Data, Data]]:
                 yield step[0], step[1], step[2] if len(step) > 2 else None
 
 
-def _split(entry: HistoryEntry) -> tuple[Data, Data]:
+def _split_store(entry: HistoryEntry) -> tuple[Data, Data]:
     """Return the store of a transaction (``None`` if it names none), and its steps."""
     match entry.value:
-        case [store, [] | [list(), *_] | dict() as steps]:
+        case [store, [] | [list(), *_] | dict() as steps]:  # [3 [[:r x nil]]]
             return store, steps
-        case [int() | str() as store, None | bool() as answer]:
+        case [int() | str() as store, None | bool() as answer]:  # [3 true]: the store and a status
             return store, answer
         case value:
             return entry.key, value
@@ -394,11 +421,3 @@ def _split(entry: HistoryEntry) -> tuple[Data, Data]:
 LIST_TXNS: Final = TxnCodec(("append",))
 REGISTER_TXNS: Final = TxnCodec(("write",))
 MIXED_TXNS: Final = TxnCodec(("append", "write"))
-
-_WRITES: Final = ("w", "write", "insert", "update", "delete", "init")
-_READS: Final = ("r", "read", "rp")  # "rp" is a predicate read.
-_STEP_SYNTAX: Final = {
-    "read": "[:r key value]",
-    "append": "[:append key element]",
-    "write": "[:w key value]",
-}

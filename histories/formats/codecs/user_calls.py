@@ -12,7 +12,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import MISSING, Field, dataclass, field, replace
-from typing import Any, Final
+from typing import Any, Final, NamedTuple
 
 from hearsay.histories.calls.call import Call, Ok, StoredCall, function_name
 from hearsay.histories.calls.user_calls import (
@@ -32,11 +32,16 @@ from hearsay.histories.formats.codec import (
     unknown_field,
     with_nil_reads,
 )
-from hearsay.histories.formats.codecs.base import outcome_without_answer, unused_argument
+from hearsay.histories.formats.codecs.base import outcome_without_answer, report_unused_argument
 from hearsay.histories.formats.codecs.detect import STOCK_VOCABULARY, detect_codec
-from hearsay.histories.formats.entry import EdnSet, HistoryEntry, calls_of, freeze_data
+from hearsay.histories.formats.entry import (
+    RESULT_FIELD,
+    EdnSet,
+    HistoryEntry,
+    calls_of,
+    freeze_data,
+)
 
-_RESULT: Final = "result"
 _ENTRY_FIELDS: Final = frozenset({"process", "type", "f", "value", "time", "index", "error"})
 """The fields that belong to an entry itself, and never to its call."""
 
@@ -53,18 +58,18 @@ class UserCallCodec:
         is_for_display: True if an entry that fits nothing is read as a ``StoredCall``.
 
     The private attributes are set by ``adapt_to``:
-        _class_by_function: The class for each of the file's functions; ``None`` for ``StoredCall``.
+        _class_by_function: The class for each function of the file that is no stock call.
         _stock: The codec for all other functions.
         _functions_with_answers: The functions whose completions have an answer as their value.
-        _fields: The unusual fields in the entries of the user's calls.
+        _extra_fields: The unusual fields in the entries of the user's calls.
     """
 
     classes: tuple[type[Call], ...] = ()
     is_for_display: bool = False
-    _class_by_function: Mapping[str, type[Call] | None] = field(default_factory=dict, compare=False)
+    _class_by_function: Mapping[str, type[Call]] = field(default_factory=dict, compare=False)
     _stock: Codec | None = None
     _functions_with_answers: frozenset[str] = frozenset()
-    _fields: frozenset[str] = frozenset()
+    _extra_fields: frozenset[str] = frozenset()
 
     @classmethod
     def of(cls, *sources: object) -> UserCallCodec:
@@ -73,30 +78,32 @@ class UserCallCodec:
 
     @property
     def vocabulary(self) -> Vocabulary:
-        return replace(STOCK_VOCABULARY, has_user_calls=True, fields=self._fields)
+        return replace(STOCK_VOCABULARY, has_user_calls=True, fields=self._extra_fields)
 
     def adapt_to(self, entries: Sequence[HistoryEntry]) -> Codec:
         user_classes = [kind for kind in self.classes if kind in set(user_call_classes())]
         by_name = _by_name(user_classes)
-        others = [entry for entry in entries if _normalize(entry.f) not in by_name]
-        wanted = {function_name(kind) for kind in self.classes if kind not in user_classes}
-        stock = detect_codec(others, wanted)
-        if stock is not None and len(others) == len(entries):
+        unmatched = [entry for entry in entries if _normalize(entry.f) not in by_name]
+        stock_functions = {function_name(kind) for kind in self.classes if kind not in user_classes}
+        stock = detect_codec(unmatched, stock_functions)
+        if stock is not None and len(unmatched) == len(entries):
             return stock  # The file has only stock calls.
 
-        if stock is None and not self.is_for_display:
-            # The remaining entries are no stock calls either, so try all classes that users have.
-            by_name = _by_name([*user_classes, *user_call_classes()])
-        kinds: dict[str, type[Call] | None] = {}
-        for f in {entry.f for entry in entries}:
-            if _normalize(f) in by_name:
-                kinds[f] = by_name[_normalize(f)]
-            elif stock is None and self.is_for_display:
-                kinds[f] = None
+        functions = {entry.f for entry in entries}
+        if stock is not None:
+            kinds = _classes_by_function(functions, user_classes)
+        elif self.is_for_display:
+            kinds = dict.fromkeys(functions, StoredCall)
+            kinds |= _classes_by_function(functions, user_classes)
+        else:
+            # The unmatched entries are no stock calls either, so try all classes that users have.
+            kinds = _classes_by_function(functions, [*user_classes, *user_call_classes()])
 
         user_entries = (entry for entry in entries if entry.f in kinds)
         fields = {name for entry in user_entries for name in entry.unknown_fields}
-        adapted = replace(self, _class_by_function=kinds, _stock=stock, _fields=frozenset(fields))
+        adapted = replace(
+            self, _class_by_function=kinds, _stock=stock, _extra_fields=frozenset(fields)
+        )
         answering = adapted._find_answering_functions(entries)  # noqa: SLF001  It is a copy of self.
         return replace(adapted, _functions_with_answers=frozenset(answering))
 
@@ -117,9 +124,9 @@ class UserCallCodec:
                     yield DecodedOp(call, Ok(*self._answers(invocation, completion)))
             except UnsupportedValue as error:
                 raise CodecError(str(error), invocation) from error
-            used_fields = {_RESULT, *fields}
+            used_fields = {RESULT_FIELD, *fields}
             if not is_value_used and (completion is None or completion.value != invocation.value):
-                yield from unused_argument(invocation.value, invocation)
+                yield from report_unused_argument(invocation.value, invocation)
         elif self._stock is not None:
             yield from self._stock.read(invocation, completion)
         else:
@@ -127,10 +134,11 @@ class UserCallCodec:
             problem = f"{invocation.f!r} is not a call of this test; its code names {known}"
             raise CodecError(problem, invocation, "f")
 
+        # Our vocabulary claims the extra fields, so ``assemble`` does not report the unused ones.
         present = set(invocation.unknown_fields)
         if completion is not None:
             present.update(completion.unknown_fields)
-        yield from map(unknown_field, sorted((present & self._fields) - used_fields))
+        yield from map(unknown_field, sorted((present & self._extra_fields) - used_fields))
 
     def _find_answering_functions(self, entries: Sequence[HistoryEntry]) -> Iterator[str]:
         """Yield the function of each completion whose value says more than its invocation."""
@@ -141,19 +149,18 @@ class UserCallCodec:
                 repeats_arguments = self._repeats_arguments(invocation, completion)
             except UnsupportedValue as error:
                 raise CodecError(str(error), completion) from error
-            has_value = completion.value is not None and _RESULT not in (completion.record or ())
+            has_value = completion.value is not None and not _has_result_field(completion)
             if completion.type == "ok" and has_value and not repeats_arguments:
                 yield invocation.f
 
     def _repeats_arguments(self, invocation: HistoryEntry, completion: HistoryEntry) -> bool:
         if not strict_equal(freeze_data(completion.value), freeze_data(invocation.value)):
             return False
-        _, is_value_used = self._arguments(invocation)
-        return is_value_used
+        return self._arguments(invocation).uses_value
 
     def _answers(self, invocation: HistoryEntry, completion: HistoryEntry) -> tuple[Any, ...]:
-        if _RESULT in (completion.record or ()):
-            return (freeze_data(completion.record[_RESULT]),)
+        if _has_result_field(completion):
+            return (freeze_data(completion.record[RESULT_FIELD]),)
         match invocation.value, completion.value:
             case _ if invocation.f not in self._functions_with_answers:
                 return ()
@@ -162,11 +169,10 @@ class UserCallCodec:
             case _:
                 return (freeze_data(completion.value),)
 
-    def _arguments(self, invocation: HistoryEntry) -> tuple[dict[str, Any], bool]:
-        """Return the fields of a call, and whether the value of its entry gave some of them."""
+    def _arguments(self, invocation: HistoryEntry) -> _Arguments:
         kind = self._class_by_function[invocation.f]
         fields: dict[str, Any] = {} if invocation.key is None else {"key": invocation.key}
-        if kind is None:
+        if kind is StoredCall:
             return _undeclared_arguments(invocation, fields)
 
         # Fields of the entry come first: {"f": "rename", "old": "a", "new": "b"}.
@@ -179,16 +185,35 @@ class UserCallCodec:
         value: Any = invocation.value
         missing = [spec for spec in declared if spec.name not in fields]
         if not missing or (value is None and all(map(_has_default, missing))):
-            return fields, False
+            return _Arguments(fields, uses_value=False)
         if isinstance(value, dict) and value and value.keys() <= {spec.name for spec in missing}:
-            return fields | value, True
+            return _Arguments(fields | value, uses_value=True)
         positional = [spec for spec in missing if not spec.kw_only]
-        return fields | _bind_positional(value, positional or missing), True
+        return _Arguments(fields | _bind_positional(value, positional or missing), uses_value=True)
 
     def _call(self, f: str, fields: Mapping[str, Any]) -> Call:
         kind = self._class_by_function[f]
         frozen = freeze_data(fields)
-        return StoredCall(f, frozen) if kind is None else build_call(kind, frozen)
+        return StoredCall(f, frozen) if kind is StoredCall else build_call(kind, frozen)
+
+
+class _Arguments(NamedTuple):
+    """The fields of a call, and whether the ``value`` of its entry gave some of them."""
+
+    fields: dict[str, Any]
+    uses_value: bool
+
+
+def _classes_by_function(
+    functions: Iterable[str], classes: Sequence[type[Call]]
+) -> dict[str, type[Call]]:
+    """Return the class for each of those ``functions`` that are named like one of ``classes``."""
+    by_name = _by_name(classes)
+    return {f: by_name[_normalize(f)] for f in functions if _normalize(f) in by_name}
+
+
+def _has_result_field(completion: HistoryEntry) -> bool:
+    return RESULT_FIELD in (completion.record or ())
 
 
 def _by_name(classes: Sequence[type[Call]]) -> dict[str, type[Call]]:
@@ -196,20 +221,18 @@ def _by_name(classes: Sequence[type[Call]]) -> dict[str, type[Call]]:
     return {_normalize(kind.__name__): kind for kind in reversed(classes)}
 
 
-def _undeclared_arguments(
-    invocation: HistoryEntry, fields: dict[str, Any]
-) -> tuple[dict[str, Any], bool]:
+def _undeclared_arguments(invocation: HistoryEntry, fields: dict[str, Any]) -> _Arguments:
     """Do what ``_arguments`` does for a call without a class, which takes whatever is there."""
     record = invocation.record or {}
-    given = record.keys() - {_RESULT}
+    given = record.keys() - {RESULT_FIELD}
     fields = fields | {name: record[name] for name in invocation.unknown_fields if name in given}
 
     value: Any = invocation.value
     if value is None:
-        return fields, False
+        return _Arguments(fields, uses_value=False)
     if isinstance(value, dict) and all(isinstance(name, str) for name in value):
-        return fields | value, True
-    return fields | {"value": value}, True
+        return _Arguments(fields | value, uses_value=True)
+    return _Arguments(fields | {"value": value}, uses_value=True)
 
 
 def _has_default(declared: Field[Any]) -> bool:
@@ -219,14 +242,16 @@ def _has_default(declared: Field[Any]) -> bool:
 def _bind_positional(value: Any, fields: Sequence[Field[Any]]) -> dict[str, Any]:
     """Return what the value of an invocation gives to ``fields``, in their order."""
     names = [spec.name for spec in fields]
-    # A list is spread over the fields, unless there is only one, which may itself hold a list.
-    spreads = len(names) > 1 or fields[0].type in (str, int, "str", "int")
+    # ["a" "b"] fills two fields. A single field gets the whole list, unless it is declared as str
+    # or int: then ["a"] gives "a".
+    is_scalar = fields[0].type in (str, int, "str", "int")  # Annotations may be strings.
+    spreads = len(names) > 1 or is_scalar
     match value:
         case EdnSet():
             return {names[0]: value}
-        case [key, None] if names == ["key"]:
+        case [key, None] if names == ["key"]:  # A read with an independent key: ["k" nil]
             return {"key": key}
-        case [key, [*rest]] if names[0] == "key" and len(names) > 2:
+        case [key, [*rest]] if names[0] == "key" and len(names) > 2:  # ["k" [1 2]]
             return {"key": key, **_bind_positional(rest, fields[1:])}
         case [*parts] if spreads:
             if len(parts) > len(names):

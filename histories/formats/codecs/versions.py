@@ -15,16 +15,16 @@ from hearsay.histories.formats.codecs.base import (
     finds_no_key,
     is_integer,
     outcome_without_answer,
+    report_unused_answer,
+    report_unused_argument,
+    report_unused_fields,
     require_int,
     to_scalar,
     to_text,
-    unused_answer,
-    unused_argument,
-    unused_fields,
 )
-from hearsay.histories.formats.entry import Data, HistoryEntry, is_over
+from hearsay.histories.formats.entry import Data, HistoryEntry, is_err_maybe
 
-NO_VERSION: Final = LeftOut("reads whose answer is not a value with its version")
+READ_WITHOUT_VERSION: Final = LeftOut("reads whose answer is not a value with its version")
 
 
 class VersionedRegisterCodec(ObjectCodec):
@@ -71,18 +71,9 @@ class VersionedRegisterCodec(ObjectCodec):
         else:
             yield _decode_get(call, output, completion)
 
-        # Report whatever else the two entries say.
-        yield from unused_fields(argument, *_FIELDS)
-        if completion is None or completion.type != "ok":
-            return
-        is_plain_get = isinstance(call, Read) and not isinstance(argument, dict)
-        if is_plain_get and not fills_in(output, argument):
-            yield from unused_argument(argument, invocation)
-        if isinstance(output, dict):
-            if output != argument:
-                yield from unused_fields(output, *_FIELDS)
-        elif isinstance(call, Put) and output is not False:
-            yield from unused_answer(argument, output, completion)
+        yield from report_unused_fields(argument, *_FIELDS)
+        if completion is not None and completion.type == "ok":
+            yield from _report_unused_parts(call, argument, output, invocation, completion)
 
     def decode_call(self, key: str, value: Data, invocation: HistoryEntry) -> Call:
         if invocation.f in _GETS:
@@ -100,23 +91,40 @@ _PUTS: Final = frozenset({"put", "write"})
 _GETS: Final = frozenset({"get", "read"})
 
 
+def _report_unused_parts(
+    call: Call, argument: Data, output: Data, invocation: HistoryEntry, completion: HistoryEntry
+) -> Iterator[Decoded]:
+    """Report what the entries of a call that ended "ok" say beyond its operation."""
+    is_get_without_map = isinstance(call, Read) and not isinstance(argument, dict)
+    if is_get_without_map and not fills_in(output, argument):
+        yield from report_unused_argument(argument, invocation)
+
+    if isinstance(output, dict):
+        if output != argument:  # The fields of the argument have been reported.
+            yield from report_unused_fields(output, *_FIELDS)
+    elif isinstance(call, Put) and output is not False:
+        yield from report_unused_answer(argument, output, completion)
+
+
 def _decode_put(
     put: Put, output: Data, invocation: HistoryEntry, completion: HistoryEntry
 ) -> DecodedOp:
     """Decode a put: ``Ok(True)`` if it wrote, ``Ok(False)`` on a mismatch, ``Ok()`` if either."""
     error = _error_text(completion, output)
-    # A call that never returned is given the time of its invocation as its end.
-    has_returned = completion.time is None or completion.time != invocation.time
-    if is_over(error) and (has_returned or completion.type != "info"):
+    # Porcupine's reader ends a call that never returned at the time of its invocation.
+    ends_at_start = completion.time is not None and completion.time == invocation.time
+    never_returned = completion.type == "info" and ends_at_start
+    if is_err_maybe(error) and not never_returned:
         return DecodedOp(put, Ok())  # "ErrMaybe": it has ended, and may or may not have written.
     # The put expected an existing key (a version above 0), and found none. It has changed nothing,
     # so it amounts to a read of nil.
     if "nokey" in error and put.version:
         return DecodedOp(Read(put.key), Ok(None))
 
-    # An unknown outcome counts as a mismatch only if its error has the exact name.
-    mismatch = "errversion" if completion.type == "info" else "version"
-    if mismatch in error or "nokey" in error:
+    # A failure may mention the version in any words. An unknown outcome must say "ErrVersion",
+    # because the text of a time-out may have that word by chance.
+    says_mismatch = "errversion" in error if completion.type == "info" else "version" in error
+    if says_mismatch or "nokey" in error:  # In both cases, the put has not written.
         return DecodedOp(put, Ok(False))
     if completion.type != "ok":
         return DecodedOp(put, outcome_without_answer(completion))
@@ -137,7 +145,7 @@ def _decode_get(get: Call, output: Data, completion: HistoryEntry) -> Decoded:
         case (value, version) if is_integer(version):  # Version 0 means that the key is absent.
             return DecodedOp(get, Ok((to_scalar(value), version) if version else None))
         case _:
-            return NO_VERSION
+            return READ_WITHOUT_VERSION
 
 
 def _error_text(completion: HistoryEntry, output: Data) -> str:

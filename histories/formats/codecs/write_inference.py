@@ -20,24 +20,25 @@ from hearsay.histories.formats.entry import Data, HistoryEntry
 class WriteAttempt(NamedTuple):
     """A write that did not fail.
 
-    ``number`` is that of its invocation. ``answer`` is ``None`` unless the completion ``ok`` says
-    more than "done". ``ok`` is ``None`` if the outcome is unknown.
+    Attributes:
+        number: The entry number of its invocation.
+        sent: The value in its invocation.
+        answer: The value in its completion, if that says more than "done"; otherwise ``None``.
+        completion: Its ``:ok`` entry; ``None`` if the outcome is unknown.
     """
 
     number: int
     key: str
-    value: Data
+    sent: Data
     answer: Data = None
-    ok: HistoryEntry | None = None
+    completion: HistoryEntry | None = None
 
     @property
     def is_filled_in(self) -> bool:
         """Return whether the completion only supplies what the invocation left nil."""
-        return (
-            self.ok is not None
-            and not self.ok.is_return_value
-            and fills_in(self.answer, self.value)
-        )
+        if self.completion is None or self.completion.is_return_value:
+            return False
+        return fills_in(self.answer, self.sent)
 
 
 class ObservedValue(NamedTuple):
@@ -67,31 +68,38 @@ def rank_interpretations(
     """
     answered = [write for write in writes if write.answer is not None]
     # In every interpretation, ``write [nil 40]`` that ends as ``[101 40]`` stored the latter.
-    filled = {write.number: write.answer for write in answered if write.is_filled_in}
-    fills_parts = any(write.number in filled and write.value is not None for write in writes)
-    ambiguous = [write for write in answered if write.number not in filled]
+    filled_in = {write.number: write.answer for write in answered if write.is_filled_in}
+    ambiguous = [write for write in answered if write.number not in filled_in]
 
     # The answers of the other writes may always be mere receipts.
-    receipts = _Guess({}, fills_in if filled else _never_fits, has_versions=fills_parts)
+    receipts = _Guess(
+        stored={},
+        # If completions fill in nils, a timed-out ``write [nil 40]`` may have stored any [n 40].
+        # Otherwise it stored what it sent.
+        could_have_stored=fills_in if filled_in else _never,
+        # In ``write [nil 40]``, unlike in ``write nil``, the part that is filled in is a version.
+        has_versions=any(write.is_filled_in and write.sent is not None for write in answered),
+    )
 
     ranked: list[tuple[int, Interpretation]] = []
     for guess in (receipts, *_guesses_from_reads(ambiguous, reads)):
-        stored = filled | guess.stored
-        unexplained = _infer_indeterminate_writes(stored, writes, reads, swapped, guess.fits)
-        ranked.append((unexplained, Interpretation(stored, guess.has_versions)))
+        stored, unexplained_count = _infer_indeterminate_writes(
+            filled_in | guess.stored, writes, reads, swapped, guess.could_have_stored
+        )
+        ranked.append((unexplained_count, Interpretation(stored, guess.has_versions)))
     return [interpretation for _, interpretation in sorted(ranked, key=lambda pair: pair[0])]
 
 
 def writes_return_old_values(writes: Sequence[WriteAttempt]) -> bool:
     """Return whether most answers of ``writes`` are values that other writes have sent before."""
-    first_sent = {_lookup_key(write.key, write.value): write.number for write in reversed(writes)}
+    first_sent = {_lookup_key(write.key, write.sent): write.number for write in reversed(writes)}
     answer_count = old_count = 0
     for write in writes:
-        if write.ok is None or write.answer is None or write.is_filled_in:
+        if write.completion is None or write.answer is None or write.is_filled_in:
             continue
         answer_count += 1
         sent_at = first_sent.get(_lookup_key(write.key, write.answer))
-        if sent_at is not None and sent_at < write.ok.number:
+        if sent_at is not None and sent_at < write.completion.number:
             old_count += 1
     return 2 * old_count > answer_count
 
@@ -99,12 +107,12 @@ def writes_return_old_values(writes: Sequence[WriteAttempt]) -> bool:
 class _Guess(NamedTuple):
     """An ``Interpretation`` of the answered writes only.
 
-    ``fits(read, sent)`` says whether a write of unknown outcome that sent one value may have stored
-    the other.
+    ``could_have_stored(read, sent)`` says whether a timed-out write of ``sent`` may have stored the
+    value ``read``.
     """
 
     stored: dict[int, Data]
-    fits: Callable[[Data, Data], bool]
+    could_have_stored: Callable[[Data, Data], bool]
     has_versions: bool
 
 
@@ -118,7 +126,7 @@ def _guesses_from_reads(
     # The indexes or keys of the values that were read, if those are lists or maps.
     positions = dict.fromkeys(position for read in reads for position in _parts(read.value))
 
-    if positions and all(_contains(write.answer, write.value) for write in writes):
+    if positions and all(_contains(write.answer, write.sent) for write in writes):
         # ``write 40`` answers [101 40], and reads return such pairs.
         yield _Guess(answers, _contains, has_versions=True)
         return
@@ -126,7 +134,7 @@ def _guesses_from_reads(
     answered = {_lookup_key(write.key, write.answer) for write in writes}
     if any(_lookup_key(read.key, read.value) in answered for read in reads):
         # ``write 40`` answers 41, and a read returns 41.
-        yield _Guess(answers, _always_fits, has_versions=False)
+        yield _Guess(answers, _always, has_versions=False)
         return
 
     # ``write 40`` answers 101, and reads return [101 40]. Try each position for the written value.
@@ -136,33 +144,34 @@ def _guesses_from_reads(
             yield _Guess(joined, _contains, has_versions=True)
 
 
-def _never_fits(_read: Data, _sent: Data) -> bool:
+def _never(_read: Data, _sent: Data) -> bool:
     return False
 
 
-def _always_fits(_read: Data, _sent: Data) -> bool:
+def _always(_read: Data, _sent: Data) -> bool:
     return True
 
 
 def _infer_indeterminate_writes(
-    stored: dict[int, Data],
+    known: Mapping[int, Data],
     writes: Sequence[WriteAttempt],
     reads: Sequence[ObservedValue],
     swapped: Sequence[ObservedValue],
-    fits: Callable[[Data, Data], bool],
-) -> int:
-    """Add to ``stored`` the writes of unknown outcome; return how many values stay unexplained.
+    could_have_stored: Callable[[Data, Data], bool],
+) -> tuple[dict[int, Data], int]:
+    """Return ``known`` plus what timed-out writes stored, and how many values stay unexplained.
 
     Each value that is read, though no call stored it, goes to the earliest such write that fits.
 
     Suppose that reads return [version value], that ``write 40`` has timed out, and that a later
     read returns [101 40]. Then that write is taken to have stored [101 40].
     """
-    explained = {_lookup_key(write.key, stored.get(write.number, write.value)) for write in writes}
+    stored = dict(known)
+    explained = {_lookup_key(write.key, stored.get(write.number, write.sent)) for write in writes}
     explained.update(_lookup_key(swap.key, swap.value) for swap in swapped)
     unanswered: dict[str, list[WriteAttempt]] = {}
     for write in writes:
-        if write.ok is None:
+        if write.completion is None:
             unanswered.setdefault(write.key, []).append(write)
 
     unexplained = 0
@@ -172,12 +181,12 @@ def _infer_indeterminate_writes(
         explained.add(_lookup_key(read.key, read.value))
         for write in unanswered.get(read.key, ()):
             is_available = write.number not in stored and write.number < read.number
-            if is_available and fits(read.value, write.value):
+            if is_available and could_have_stored(read.value, write.sent):
                 stored[write.number] = read.value
                 break
         else:
             unexplained += 1
-    return unexplained
+    return stored, unexplained
 
 
 def _match_writes_to_reads(
@@ -186,18 +195,22 @@ def _match_writes_to_reads(
     """Yield the number of each write, with a value that was read and that belongs to it.
 
     Such a value has what the write sent at ``position``, and the write's receipt in another part.
+    With position 1, the read [101 40] belongs to the ``write 40`` that answered 101.
     """
-    reads_by_pair: dict[Hashable, Data] = {}
+    by_sent_and_receipt: dict[Hashable, Data] = {}
     for _, key, value in reads:
         parts = _parts(value)
         if position in parts:
             sent = parts.pop(position)
-            reads_by_pair.update((_lookup_key(key, [sent, part]), value) for part in parts.values())
+            for receipt in parts.values():
+                by_sent_and_receipt[_lookup_key(key, [sent, receipt])] = value
 
     for write in with_answer:
-        for receipt in _parts(write.answer).values() or [write.answer]:
-            if (name := _lookup_key(write.key, [write.value, receipt])) in reads_by_pair:
-                yield write.number, reads_by_pair[name]
+        receipts = list(_parts(write.answer).values()) or [write.answer]
+        for receipt in receipts:
+            pair = _lookup_key(write.key, [write.sent, receipt])
+            if pair in by_sent_and_receipt:
+                yield write.number, by_sent_and_receipt[pair]
 
 
 def _contains(whole: Data, part: Data) -> bool:

@@ -30,6 +30,7 @@ _BLANK: Final = " \t\r\n,"
 _BRACKET: Final = re.compile(r"[\s,]*([\[(])")
 _CLOSING: Final = {"[": "]", "(": ")"}
 _BETWEEN_MAPS: Final = re.compile(r"\}[\s,]*(?:\#[\w.]+\s*)?\Z")
+"""The text between two entries: "}", blanks, and perhaps a tag such as #jepsen.history.Op."""
 _LOOKBACK_CHARS: Final = 200
 """The number of characters to search backwards from an entry for the end of the previous entry."""
 
@@ -54,35 +55,27 @@ class RecordFile(Struct, frozen=True):
             MalformedHistory: The text is neither EDN nor JSON.  The error has line and column.
             UnreadableHistory: The file cannot be opened or read.
         """
-        text = ""  # What has been read, but not yet parsed; it begins at ``location``.
-        location = FILE_START
-        min_chars = 0
-        closing = ""  # The bracket that must end the file, if one list encloses all its entries.
-        for piece in chain(self.source.blocks(progress), (None,)):  # ``None`` marks the end.
-            text += piece or ""
-            if piece is not None and len(text) < min_chars:
+        parser = _ChunkParser()
+        retry_at_chars = 0
+        for block in self.source.blocks(progress):
+            parser.text += block
+            if len(parser.text) < retry_at_chars:
                 continue
-            try:
-                chunk, end, closing = _parse_chunk(text, location, closing, is_last=piece is None)
-            except EdnSyntaxError as error:
-                raise self.source.error_at(
-                    error.problem, location.after(text, error.offset)
-                ) from error
-
-            if end:
+            if chunk := self._take_chunk(parser, is_last=False):
                 yield chunk
-                location = location.after(text, end)
-                text = text[end:]
-                min_chars = 0
-            elif len(text) > VALUE_CHARS_MAX:
-                begin = len(text) - len(text.lstrip(_BLANK))
-                raise self.source.error_at(
-                    f"a value is longer than {VALUE_CHARS_MAX:,} characters",
-                    location.after(text, begin),
-                )
+                retry_at_chars = 0
             else:
                 # No value is complete yet. To try again after each block would take quadratic time.
-                min_chars = 2 * len(text)
+                retry_at_chars = 2 * len(parser.text)
+        if chunk := self._take_chunk(parser, is_last=True):
+            yield chunk
+
+    def _take_chunk(self, parser: _ChunkParser, *, is_last: bool) -> Chunk | None:
+        try:
+            return parser.take_chunk(is_last=is_last)
+        except EdnSyntaxError as error:
+            location = parser.location.after(parser.text, error.offset)
+            raise self.source.error_at(error.problem, location) from error
 
     def records(self, progress: Progress = lambda _: None) -> Iterator[tuple[int, Data]]:
         """Yield (index, value) for each record of the file.  Raises the errors of ``chunks``."""
@@ -109,35 +102,69 @@ class RecordFile(Struct, frozen=True):
         raise AssertionError("no deeply nested value was found when the file was read again")
 
 
-def _parse_chunk(
-    text: str, location: Location, closing: str, *, is_last: bool
-) -> tuple[Chunk, int, str]:
-    """Parse ``text``, the next piece of a file, up to the end of its last complete value.
+class _ChunkParser(Struct):
+    """Parses a file piece by piece.
 
-    Return the parsed chunk, the number of characters consumed, and ``closing`` for the next call.
-    ``closing`` is the bracket still expected at the end of a file that wraps all its entries in one
-    list; otherwise it is "". The list's opening bracket and all comments are replaced by blanks, so
-    that offsets do not change.
+    Attributes:
+        text: What has been read, but not yet parsed.
+        location: Where ``text`` begins in the file.
+        closing_bracket: The bracket that must end the file, if one list encloses all its entries.
     """
-    whole = text
-    if ";" in text:
-        whole = without_comments(text if is_last else text[: text.rfind("\n") + 1])
-    if location == FILE_START and (first := _BRACKET.match(whole)):
-        closing = _CLOSING[first[1]]
-        whole = whole[: first.end() - 1] + " " + whole[first.end() :]
-    if closing and (content := whole.rstrip(_BLANK)).endswith(closing):
-        # Only the end of the file shows whether this bracket closes the list or one of its values.
-        whole = content[:-1]
-        if is_last:
-            closing = ""
 
-    likely_end = len(whole) if is_last else _likely_end(whole)
-    found, end = _parse_complete_values(whole, likely_end)
-    if is_last:
-        if whole[end:].strip(_BLANK) or closing:
-            raise unfinished_error(whole)
-        end = len(text)
-    return Chunk(location, whole[:end], found), end, closing
+    text: str = ""
+    location: Location = FILE_START
+    closing_bracket: str | None = None
+
+    def take_chunk(self, *, is_last: bool) -> Chunk | None:
+        """Remove the complete values from ``text`` and return them; ``None`` if it has none yet.
+
+        Raises:
+            EdnSyntaxError: Its offset is one in ``text``.
+        """
+        # Both steps keep the offsets, by putting blanks in place of what they remove.
+        parsable = self._without_comments(is_last=is_last)
+        parsable = self._without_enclosing_list(parsable, is_last=is_last)
+
+        likely_end = len(parsable) if is_last else _likely_end(parsable)
+        values, end = _parse_complete_values(parsable, likely_end)
+        if is_last:
+            if parsable[end:].strip(_BLANK) or self.closing_bracket:
+                raise unfinished_error(parsable)
+            end = len(self.text)
+        if end == 0:
+            self._check_length()
+            return None
+
+        chunk = Chunk(self.location, parsable[:end], values)
+        self.location = self.location.after(self.text, end)
+        self.text = self.text[end:]
+        return chunk
+
+    def _without_comments(self, *, is_last: bool) -> str:
+        if ";" not in self.text:
+            return self.text
+        if is_last:
+            return without_comments(self.text)
+        # The last line may end inside a string or a comment, so it waits for the next block.
+        return without_comments(self.text[: self.text.rfind("\n") + 1])
+
+    def _without_enclosing_list(self, text: str, *, is_last: bool) -> str:
+        if self.location == FILE_START and (opening := _BRACKET.match(text)):
+            self.closing_bracket = _CLOSING[opening[1]]
+            text = text[: opening.end() - 1] + " " + text[opening.end() :]
+
+        content = text.rstrip(_BLANK)
+        if self.closing_bracket is None or not content.endswith(self.closing_bracket):
+            return text
+        # Hold the bracket back. If more text follows, it closed a value, and is parsed with that.
+        if is_last:
+            self.closing_bracket = None
+        return content[:-1]
+
+    def _check_length(self) -> None:
+        if len(self.text) > VALUE_CHARS_MAX:
+            begin = len(self.text) - len(self.text.lstrip(_BLANK))
+            raise EdnSyntaxError(f"a value is longer than {VALUE_CHARS_MAX:,} characters", begin)
 
 
 def _parse_complete_values(text: str, end: int) -> tuple[list[Data], int]:

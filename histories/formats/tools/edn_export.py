@@ -55,7 +55,7 @@ class Export(NamedTuple):
     """The lines of an export, and the number of operations that Jepsen's fields do not carry."""
 
     lines: list[str]
-    inexact: int
+    lossy_op_count: int
 
 
 def export(history: History, codec: Codec, events: Sequence[Event] = ()) -> Export:
@@ -67,24 +67,32 @@ def export(history: History, codec: Codec, events: Sequence[Event] = ()) -> Expo
         events: The journal, if the history is a run's. Without it, the export is plain.
     """
     lines = lines_of(_drop_store_name(history))
+    hearsay_fields = _hearsay_fields(lines, codec)
+    if events:
+        lines = [
+            replace(line, extra_fields=line.extra_fields + hearsay_fields.get(at, ""))
+            for at, line in enumerate(lines)
+        ]
+        lines += map(_line_of, (e for e in events if not isinstance(e, Invoked | Completed)))
+        lines.sort(key=lambda line: (line.time, line.order))
+    return Export([line.edn(index) for index, line in enumerate(lines)], len(hearsay_fields))
+
+
+def _hearsay_fields(lines: Sequence[Line], codec: Codec) -> dict[int, str]:
+    """Read ``lines`` back like another tool's file, to find the operations that come back changed.
+
+    Return the field ``:hearsay`` for each of those, by the index of the line of its completion.
+    """
     entries = list(JepsenReader({}).entries(_reparse(lines)))
     adapted = codec.adapt_to(entries)
-    exact: dict[int, str] = {}  # The field ``:hearsay`` of each line that needs one.
+    fields: dict[int, str] = {}
     for invocation, completion in _pair_entries(entries):
         assert completion is not None, "the writer completes every call"
         op = lines[completion.number].op
         if op is not None and not _round_trips(op, adapted, invocation, completion):
             payload = (_checksum(invocation, completion), op.call, op.outcome)
-            exact[completion.number] = f", :{_HEARSAY_FIELD} {_encode_payload(to_json(payload))}"
-
-    if events:
-        lines = [
-            replace(line, extra_fields=line.extra_fields + exact.get(at, ""))
-            for at, line in enumerate(lines)
-        ]
-        lines += map(_line_of, (e for e in events if not isinstance(e, Invoked | Completed)))
-        lines.sort(key=lambda line: (line.time, line.order))
-    return Export([line.edn(index) for index, line in enumerate(lines)], len(exact))
+            fields[completion.number] = f", :{_HEARSAY_FIELD} {_encode_payload(to_json(payload))}"
+    return fields
 
 
 def parse_header(line: str) -> JournalHeader | None:
@@ -118,11 +126,11 @@ def parse_events(
         unknown_field(name).reason for entry in entries for name in entry.unknown_fields
     )
 
-    op = 0
+    op_index = 0
     for invocation, completion in _pair_entries(entries):
         record = None if completion is None else records[completion.number]
-        exact = record.get(_HEARSAY_FIELD) if isinstance(record, dict) else None
-        for part, decoded in enumerate(_decode_entries(adapted, invocation, completion, exact)):
+        payload = record.get(_HEARSAY_FIELD) if isinstance(record, dict) else None
+        for part, decoded in enumerate(_decode_entries(adapted, invocation, completion, payload)):
             if isinstance(decoded, LeftOut):
                 left_out[decoded.reason] += 1
                 continue
@@ -133,17 +141,17 @@ def parse_events(
 
             process = ProcessId(invocation.process)
             events[invocation.number] = Invoked(
-                time=_time(invocation), op=op, process=process, call=decoded.call
+                time=_time(invocation), op=op_index, process=process, call=decoded.call
             )
             if completion is not None:
                 events[completion.number] = Completed(
                     time=_time(completion),
-                    op=op,
+                    op=op_index,
                     process=process,
                     outcome=decoded.outcome,
                     node=completion.node,
                 )
-            op += 1
+            op_index += 1
     return dict(sorted(events.items()))
 
 
@@ -187,11 +195,11 @@ def _round_trips(op: Op, codec: Codec, invocation: HistoryEntry, completion: His
 
 
 def _decode_entries(
-    codec: Codec, invocation: HistoryEntry, completion: HistoryEntry | None, exact: Data
+    codec: Codec, invocation: HistoryEntry, completion: HistoryEntry | None, payload: Data
 ) -> Iterable[Decoded]:
-    if completion is None or exact is None:
+    if completion is None or payload is None:
         return codec.read(invocation, completion)
-    checksum, call, outcome = _decode_payload(exact, _ExactOp, completion.number, _HEARSAY_FIELD)
+    checksum, call, outcome = _decode_payload(payload, _ExactOp, completion.number, _HEARSAY_FIELD)
     if checksum != _checksum(invocation, completion):
         return *codec.read(invocation, completion), _EDITED
     return (DecodedOp(call, outcome),)

@@ -16,7 +16,7 @@ from bisect import bisect_left
 from collections import Counter
 from collections.abc import Iterable, Iterator, Sequence
 from pathlib import PurePath
-from typing import Any, Final, Literal, TypeAlias
+from typing import Any, Final, Literal, NamedTuple, TypeAlias
 
 import msgspec
 from msgspec import Struct, field
@@ -25,6 +25,7 @@ from hearsay.histories.formats.entry import Data, HistoryEntry
 from hearsay.histories.formats.tools.jepsen import MalformedRecord, assign_process_ids
 
 _Steps: TypeAlias = "list[Data]"
+_COMPARISON_WITHOUT_VALUE: Final = "comparisons that show no value"
 _OPEN_RANGE_END: Final = "\0"
 
 
@@ -67,6 +68,14 @@ class _Condition(_EtcdStruct, frozen=True):
     key: str
     expected_revision: int = 0
     expected_version: int = 0
+
+    @property
+    def compares_version(self) -> bool:
+        return self.expected_version != 0
+
+    @property
+    def expects_absent(self) -> bool:
+        return self.expected_revision == 0
 
 
 class _Txn(_EtcdStruct, frozen=True):
@@ -138,8 +147,7 @@ class _Operation(_EtcdStruct, frozen=True):
     returned: int = field(name="Return")
     metadata: Any = None
 
-    @property
-    def actions(self) -> list[tuple[_Action, _Result]]:
+    def actions_with_results(self) -> list[tuple[_Action, _Result]]:
         """Return what an answered request did, with the results.  Raises ValueError."""
         request, output = self.input, self.output
         if request.type == "range" and request.range and output.range:
@@ -175,7 +183,8 @@ def entries_of(records: Iterable[Data], left_out: Counter[str]) -> list[HistoryE
         for index, (kind, steps) in enumerate(store.transactions(operation)):
             # Only one of the things that a request may have done can belong to its client.
             # The others get negative numbers, which ``assign_process_ids`` replaces by unused ones.
-            process = -1 - len(entries) if index else operation.client_id
+            unique_negative = -1 - len(entries)
+            process = operation.client_id if index == 0 else unique_negative
             invocation = HistoryEntry(
                 number=number,
                 process=process,
@@ -202,7 +211,7 @@ def _operation(record: tuple[int, Data]) -> tuple[int, _Operation]:
         ) from error
     try:
         if _is_answered(operation):
-            _ = operation.actions  # This only validates: the property raises ValueError.
+            operation.actions_with_results()
     except ValueError as error:
         raise MalformedRecord(str(error), number, "Output") from error
     return number, operation
@@ -214,6 +223,13 @@ def _is_answered(operation: _Operation) -> bool:
     return operation.input.type in {"range", "txn"} and not (
         output.is_unknown or output.client_error
     )
+
+
+class _PossibleTxn(NamedTuple):
+    """A transaction that an operation may stand for, with Jepsen's type of its completion."""
+
+    completion_type: str
+    steps: _Steps
 
 
 class _Store:
@@ -231,7 +247,7 @@ class _Store:
                     keys.add(put.key)
                     self._keys_by_lease.setdefault(put.lease, {})[put.key] = None
             if _is_answered(operation):
-                for action, result in operation.actions:
+                for action, result in operation.actions_with_results():
                     keys.update(pair.key for pair in result.pairs or ())
                     self._record_values(action, result, operation.output.revision)
         self._keys = sorted(keys)
@@ -244,30 +260,33 @@ class _Store:
         for pair in result.pairs or ():
             self._value_at.setdefault((pair.key, pair.mod_revision), str(pair.value))
 
-    def transactions(self, operation: _Operation) -> list[tuple[str, _Steps]]:
-        """Return the transactions that an operation stands for, each with the type of its end."""
-        request, output = operation.input, operation.output
-        found: list[tuple[str, _Steps]] = []
-        reason = f"{request.type} requests that show no value and change none"
+    def transactions(self, operation: _Operation) -> list[_PossibleTxn]:
+        """Return the transactions that an operation stands for."""
+        request = operation.input
+        if request.type == "range" and request.range and request.range.revision != 0:
+            self._left_out["reads of past revisions"] += 1
+            return []
+
+        found = [txn for txn in self._possible_txns(operation) if txn.steps]
+        if not found:
+            self._left_out[f"{request.type} requests that show no value and change none"] += 1
+        return found
+
+    def _possible_txns(self, operation: _Operation) -> Iterator[_PossibleTxn]:
+        request = operation.input
         if request.type == "leaseRevoke" and request.lease_revoke and request.lease_revoke.id:
             # A later put may have taken a key off the lease, so each deletion is only possible.
-            keys = self._keys_by_lease.get(request.lease_revoke.id, ())
-            found = [("info", [["w", key, None]]) for key in keys]
-        elif request.type == "range" and request.range and request.range.revision:
-            reason = "reads of past revisions"
+            for key in self._keys_by_lease.get(request.lease_revoke.id, ()):
+                yield _PossibleTxn("info", [["w", key, None]])
         elif _is_answered(operation):
-            found = [("ok", [*self._condition_reads(operation), *self._executed_steps(operation)])]
+            steps = [*self._condition_reads(operation), *self._executed_steps(operation)]
+            yield _PossibleTxn("ok", steps)
         elif request.type == "txn" and request.txn:
             # Without an answer, either branch may be the one that was executed.
-            kind = "info" if output.is_unknown else "fail"
-            found = [(kind, _writes(request.txn.branch(is_failure=False)))]
+            kind = "info" if operation.output.is_unknown else "fail"
+            yield _PossibleTxn(kind, _writes(request.txn.branch(is_failure=False)))
             if request.txn.conditions:
-                found.append((kind, _writes(request.txn.branch(is_failure=True))))
-
-        found = [(kind, steps) for kind, steps in found if steps]
-        if not found:
-            self._left_out[reason] += 1
-        return found
+                yield _PossibleTxn(kind, _writes(request.txn.branch(is_failure=True)))
 
     def _condition_reads(self, operation: _Operation) -> Iterator[Data]:
         """Yield the reads that the conditions of an answered transaction amount to.
@@ -280,17 +299,18 @@ class _Store:
             return
         for condition in request.conditions or ():
             value = self._value_at.get((condition.key, condition.expected_revision))
-            is_revision_unknown = condition.expected_revision and value is None
-            if output.failure or condition.expected_version or is_revision_unknown:
-                self._left_out["comparisons that show no value"] += 1
-            elif condition.expected_revision:
-                yield ["r", condition.key, value]
+            if output.failure or condition.compares_version:
+                self._left_out[_COMPARISON_WITHOUT_VALUE] += 1
+            elif condition.expects_absent:
+                yield ["r", condition.key, None]
+            elif value is None:  # Nothing in the report shows that revision.
+                self._left_out[_COMPARISON_WITHOUT_VALUE] += 1
             else:
-                yield ["r", condition.key, None]  # Revision 0 means that the key is absent.
+                yield ["r", condition.key, value]
 
     def _executed_steps(self, operation: _Operation) -> Iterator[Data]:
         """Yield the reads and writes of an answered request."""
-        for action, result in operation.actions:
+        for action, result in operation.actions_with_results():
             if action.type == "range-operation":
                 yield from self._reads(action.range or _Range(), result.pairs or ())
             elif action.type == "delete-operation" and not result.deleted:

@@ -24,7 +24,7 @@ from msgspec.structs import replace
 
 from hearsay.histories.formats.codecs.base import DELETES, READS, is_integer, is_same, to_text
 from hearsay.histories.formats.codecs.registers import PREVIOUS
-from hearsay.histories.formats.entry import Data, HistoryEntry, is_over
+from hearsay.histories.formats.entry import Data, HistoryEntry, is_err_maybe
 from hearsay.histories.formats.syntax.timestamps import parse_time
 from hearsay.histories.formats.tools.jepsen import MalformedRecord, assign_process_ids
 
@@ -423,7 +423,7 @@ def _end_time(operation: Operation) -> float:
 
     Some users end such a call with the history, so its time of return says nothing either.
     """
-    gave_up = _completion(operation)[0] == "info" and not is_over(operation.error)
+    gave_up = _completion(operation)[0] == "info" and not is_err_maybe(operation.error)
     return operation.called if gave_up or operation.returned is None else operation.returned
 
 

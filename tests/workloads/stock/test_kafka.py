@@ -145,5 +145,5 @@ def test_commits_survive_notation_and_export() -> None:
     """)
     assert parse_history(print_history(offsets)).ops == offsets.ops
     exported = export(offsets, KAFKA.codec)
-    assert exported.inexact == 0
+    assert exported.lossy_op_count == 0
     assert '[[:list-committed "x" 3] [:list-committed "z" nil]]' in exported.lines[3]
