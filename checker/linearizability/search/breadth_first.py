@@ -49,12 +49,18 @@ from hearsay.histories.calls.call import Ok
 from hearsay.histories.op import Op
 
 _LANE_BITS: Final = 24
-"""Bits per counter in ``_Entry.used``, which counts the linearized ops of each group."""
+"""Bits per counter in ``_Entry.used``: room for millions of equal indeterminate ops."""
+_LANE_MASK: Final = (1 << _LANE_BITS) - 1
+_LANE_GUARD: Final = 1 << (_LANE_BITS - 1)
+"""The top bit of a counter; see ``_Search._dominates``."""
+
+_NO_PREDECESSOR: Final = 0
 
 _COMPARISONS_PER_STATE: Final = 32
-"""Comparing this many pairs of configurations costs as much budget as making one new one."""
+"""Comparing this many pairs of configurations costs as much budget as making one; a guess."""
 
 _STATES_PER_DEADLINE_CHECK: Final = 256
+"""The search asks whether its time is up after this many configurations; a guess."""
 
 
 def search_breadth_first(
@@ -76,8 +82,8 @@ def search_breadth_first(
     """
     relevant = relevant_ops(ops, model)
     predecessors = tied_predecessors(relevant)
-    state = _Search(model, budget, traced=True, has_ties=bool(predecessors))
-    return state.run(relevant, predecessors)
+    search = _Search(model, budget, traced=True, has_ties=bool(predecessors))
+    return search.run(relevant, predecessors)
 
 
 class IncrementalSearch(Generic[State]):
@@ -107,7 +113,7 @@ class IncrementalSearch(Generic[State]):
         Otherwise return ``SearchCounterexample``, or ``Undecided`` if the budget ran out; the
         search is then over.
         """
-        found = self._search.complete(op, self._returned)
+        found = self._search.complete_with_fresh_budget(op, self._returned)
         self._returned += 1
         return found
 
@@ -117,45 +123,45 @@ class _IndeterminateGroup:
     """Indeterminate operations with equal calls, which are interchangeable.
 
     Exception: an op that began just as its process's previous op ended must still follow that op,
-    so it forms its own group. ``predecessor`` is then the previous op's bit in ``_Search._bits``,
-    else 0.
+    so it forms its own group. ``predecessor_bit`` is then the previous op's bit in
+    ``_Search._bits``. The group's counter begins at the bit ``shift`` of ``_Entry.used``.
     """
 
-    number: int
-    predecessor: int
+    shift: int
+    predecessor_bit: int
     ops: list[Op] = field(default_factory=list)
 
 
 @dataclass(frozen=True, slots=True)
 class _Entry:
-    """The part of a configuration that tracks read-only ops and indeterminate ops.
+    """The part of a configuration that tracks observers and indeterminate ops.
 
-    ``pending_reads`` is a bitmask of the read-only ops in flight that are not linearized yet.
+    ``pending_observers`` is a bitmask of the observers in flight that are not linearized yet.
     ``used`` packs one counter per group of equal indeterminate ops (``_IndeterminateGroup``): how
     many have taken effect.
     """
 
-    pending_reads: int
+    pending_observers: int
     used: int
     trail: Trail
 
 
 _StateT = TypeVar("_StateT", bound=Hashable)
 _Frontier: TypeAlias = dict[tuple[_StateT, int], list[_Entry]]
-"""A set of configurations, grouped by (state, bitmask of linearized state-changing ops)."""
+"""A set of configurations, grouped by (state, bitmask of linearized mutators)."""
 
 
 @dataclass(slots=True)
 class _Expansion(Generic[State]):
     """The working data for one op's completion, when every configuration must linearize that op.
 
-    ``bit`` stands for that op. ``goal`` holds the configurations that have linearized it,
-    ``pending`` those that have not yet, and ``work`` is the queue of ``pending`` ones to expand.
+    ``bit`` stands for that op. ``including`` holds the configurations that have linearized it, and
+    ``lacking`` the others. ``work`` is the queue of the lacking ones to expand.
     """
 
     bit: int
-    goal: _Frontier[State] = field(default_factory=dict)
-    pending: _Frontier[State] = field(default_factory=dict)
+    including: _Frontier[State] = field(default_factory=dict)
+    lacking: _Frontier[State] = field(default_factory=dict)
     work: list[tuple[State, int, _Entry]] = field(default_factory=list)
 
 
@@ -180,7 +186,8 @@ class _Search(Generic[State]):
         self._explored = 0
         """The work so far: 1 per configuration, 1 per ``_COMPARISONS_PER_STATE`` comparisons."""
         self._next_deadline_check = _STATES_PER_DEADLINE_CHECK
-        self._frontier: _Frontier[State] = {(model.initial, 0): [_Entry(0, 0, None)]}
+        start = _Entry(pending_observers=0, used=0, trail=None)
+        self._frontier: _Frontier[State] = {(model.initial, 0): [start]}
         self._in_flight: dict[int, Op] = {}
         """The ops in flight whose outcome is ok, keyed by their bits in the search's bitmasks."""
         self._mutators: dict[int, Op] = {}
@@ -210,7 +217,9 @@ class _Search(Generic[State]):
         trail = next(iter(self._frontier.values()))[0].trail
         return Linearizable(unwind(trail), self._explored)
 
-    def complete(self, op: Op, returned: int) -> SearchCounterexample | Undecided | None:
+    def complete_with_fresh_budget(
+        self, op: Op, returned: int
+    ) -> SearchCounterexample | Undecided | None:
         """Handle the completion of ``op``; ``returned`` is the number of earlier completions."""
         self._explored, self._next_deadline_check = 0, _STATES_PER_DEADLINE_CHECK
         return self._complete(op, returned)
@@ -221,7 +230,7 @@ class _Search(Generic[State]):
     def _complete(self, op: Op, returned: int) -> SearchCounterexample | Undecided | None:
         before = self._frontier
         try:
-            pending = self._return(op)
+            lacking = self._linearize_returning_op(op)
         except _OutOfBudget as error:
             return Undecided(cause=error.cause, op_index=op.index, configurations=self._explored)
         if self._frontier:
@@ -229,7 +238,7 @@ class _Search(Generic[State]):
         return SearchCounterexample(
             op=op,
             explained=returned,
-            dead_ends=self._dead_ends(op, before, pending),
+            dead_ends=self._dead_ends(op, before, lacking),
             configurations=self._explored,
         )
 
@@ -252,27 +261,27 @@ class _Search(Generic[State]):
         self._observers |= bit
         settled: _Frontier[State] = {}
         for (state, done), entries in self._frontier.items():
-            settled[state, done] = [
-                self._linearize_reads(
-                    state, done, _Entry(entry.pending_reads | bit, entry.used, entry.trail), bit
-                )
-                for entry in entries
-            ]
+            new_entries: list[_Entry] = []
+            for entry in entries:
+                waiting = _Entry(entry.pending_observers | bit, entry.used, entry.trail)
+                new_entries.append(self._linearize_observers(state, done, waiting, untried=bit))
+            settled[state, done] = new_entries
         self._frontier = settled
 
     def _invoke_indeterminate(self, op: Op, predecessor: int | None) -> None:
-        after = 0 if predecessor is None else self._bits[predecessor]
+        predecessor_bit = _NO_PREDECESSOR if predecessor is None else self._bits[predecessor]
         # An op that must wait for the previous op of its process gets a group of its own.
-        signature = op.index if after else kind_of(op, self._model)
+        signature = kind_of(op, self._model) if predecessor is None else op.index
         group = self._groups.get(signature)
         if group is None:
-            group = self._groups[signature] = _IndeterminateGroup(len(self._groups), after)
-            self._guards |= 1 << (_LANE_BITS * group.number + _LANE_BITS - 1)
+            shift = _LANE_BITS * len(self._groups)
+            group = self._groups[signature] = _IndeterminateGroup(shift, predecessor_bit)
+            self._guards |= _LANE_GUARD << shift
         group.ops.append(op)
 
     # -- returns
 
-    def _return(self, op: Op) -> _Frontier[State]:
+    def _linearize_returning_op(self, op: Op) -> _Frontier[State]:
         """Extend each current configuration in all ways until it includes the completing ``op``.
 
         Return the configurations that still lacked ``op``; they serve to explain a failure.
@@ -290,8 +299,8 @@ class _Search(Generic[State]):
         self._mutators.pop(bit, None)
         self._observers &= ~bit
         self._forget_predecessor(bit)
-        self._frontier = expansion.goal
-        return expansion.pending
+        self._frontier = expansion.including
+        return expansion.lacking
 
     def _forget_predecessor(self, bit: int) -> None:
         if self._has_ties:
@@ -299,18 +308,18 @@ class _Search(Generic[State]):
                 late: early for late, early in self._predecessors.items() if early != bit
             }
             for group in self._groups.values():
-                if group.predecessor == bit:
-                    group.predecessor = 0
+                if group.predecessor_bit == bit:
+                    group.predecessor_bit = _NO_PREDECESSOR
 
     def _visit(self, expansion: _Expansion[State], state: State, done: int, entry: _Entry) -> None:
         """Add a configuration to ``expansion``, the working data for one op's completion.
 
-        It goes to ``expansion.goal`` if it has linearized that op; otherwise it is queued for
-        extension.
+        It goes to ``expansion.including`` if it has linearized that op; otherwise it is queued
+        for extension.
         """
         if self._linearized(done, entry) & expansion.bit:
-            self._add_unless_dominated(expansion.goal, state, done & ~expansion.bit, entry)
-        elif self._add_unless_dominated(expansion.pending, state, done, entry):
+            self._add_unless_dominated(expansion.including, state, done & ~expansion.bit, entry)
+        elif self._add_unless_dominated(expansion.lacking, state, done, entry):
             expansion.work.append((state, done, entry))
 
     def _add_unless_dominated(
@@ -336,10 +345,10 @@ class _Search(Generic[State]):
     def _dominates(self, better: _Entry, worse: _Entry) -> bool:
         """Return whether the configuration ``better`` makes ``worse`` redundant.
 
-        It does if it has linearized every read that ``worse`` has, and has used no more
+        It does if it has linearized every observer that ``worse`` has, and has used no more
         indeterminate ops of any kind. The caller ensures that they are otherwise equal.
         """
-        if better.pending_reads & ~worse.pending_reads:
+        if better.pending_observers & ~worse.pending_observers:
             return False
         # One subtraction compares all counters: it clears a guard bit where ``better`` used more.
         # With counters of 4 bits, 1|001 - 0|001 = 1|000 keeps it, and 1|001 - 0|010 = 0|111 not.
@@ -360,51 +369,55 @@ class _Search(Generic[State]):
             if isinstance(after, Inconsistent):
                 continue
             next_entry = _Entry(
-                entry.pending_reads, entry.used, self._extend_trail(entry.trail, op)
+                entry.pending_observers, entry.used, self._extend_trail(entry.trail, op)
             )
-            settled = self._linearize_reads(after, done | bit, next_entry, entry.pending_reads)
+            settled = self._linearize_observers(
+                after, done | bit, next_entry, entry.pending_observers
+            )
             yield after, done | bit, settled
 
         # Try the next unused op of each group of indeterminate ops (rule 3).
         for group in self._groups.values():
-            taken = entry.used >> (_LANE_BITS * group.number) & ((1 << _LANE_BITS) - 1)
-            if taken == len(group.ops) or group.predecessor & ~linearized:
+            taken = (entry.used >> group.shift) & _LANE_MASK
+            is_exhausted = taken == len(group.ops)
+            must_wait = group.predecessor_bit & ~linearized
+            if is_exhausted or must_wait:
                 continue
             op = group.ops[taken]
             after = step(state, op.call, None)
             if isinstance(after, Inconsistent) or after == state:
                 continue
-            used = entry.used + (1 << (_LANE_BITS * group.number))
-            next_entry = _Entry(entry.pending_reads, used, self._extend_trail(entry.trail, op))
-            yield after, done, self._linearize_reads(after, done, next_entry, entry.pending_reads)
+            used = entry.used + (1 << group.shift)
+            next_entry = _Entry(entry.pending_observers, used, self._extend_trail(entry.trail, op))
+            yield (
+                after,
+                done,
+                self._linearize_observers(after, done, next_entry, entry.pending_observers),
+            )
 
-    def _linearize_reads(
-        self, state: State, done: int, entry: _Entry, pending_reads: int
-    ) -> _Entry:
-        """Return ``entry`` after linearizing each pending read whose answer fits ``state``."""
-        progress = True
-        while pending_reads and progress:
-            progress = False
-            for bit in _bits_of(pending_reads):
+    def _linearize_observers(self, state: State, done: int, entry: _Entry, untried: int) -> _Entry:
+        """Return ``entry`` after linearizing each observer in ``untried`` that fits ``state``."""
+        needs_another_pass = True
+        while untried and needs_another_pass:
+            needs_another_pass = False
+            for bit in _bits_of(untried):
                 op = self._in_flight[bit]
-                assert isinstance(op.outcome, Ok), (
-                    "expected an answered op, not an indeterminate one"
-                )
+                assert isinstance(op.outcome, Ok), "only answered ops are in flight"
                 if not self._is_ready(bit, self._linearized(done, entry)):
                     continue
-                pending_reads &= ~bit
+                untried &= ~bit
                 if isinstance(self._model.step(state, op.call, op.outcome), Inconsistent):
                     continue
                 entry = _Entry(
-                    entry.pending_reads & ~bit, entry.used, self._extend_trail(entry.trail, op)
+                    entry.pending_observers & ~bit, entry.used, self._extend_trail(entry.trail, op)
                 )
                 # Repeat only if ops of one process touch in time: one may be waiting for this op.
-                progress = bool(self._predecessors)
+                needs_another_pass = bool(self._predecessors)
         return entry
 
     def _linearized(self, done: int, entry: _Entry) -> int:
         """Return the bitmask of the open ops, mutators and observers, that have taken effect."""
-        return done | (self._observers & ~entry.pending_reads)
+        return done | (self._observers & ~entry.pending_observers)
 
     def _is_ready(self, bit: int, linearized: int) -> bool:
         """Return whether the op ``bit`` need not wait for the previous op of its process."""
@@ -417,11 +430,11 @@ class _Search(Generic[State]):
     # -- failure
 
     def _dead_ends(
-        self, op: Op, before: _Frontier[State], pending: _Frontier[State]
+        self, op: Op, before: _Frontier[State], lacking: _Frontier[State]
     ) -> tuple[DeadEnd, ...]:
         assert isinstance(op.outcome, Ok), "the search got stuck at an op that was never answered"
         ends: dict[State, DeadEnd] = {}
-        for frontier in (before, pending):
+        for frontier in (before, lacking):
             for (state, _), entries in frontier.items():
                 after = self._model.step(state, op.call, op.outcome)
                 if state in ends or not isinstance(after, Inconsistent):

@@ -86,7 +86,7 @@ def test_writes_are_kept_where_a_compare_and_set_does() -> None:
     history = [*ops, *late_reads([*round_about, 9], len(ops))]
     answer = decide(encode(history, MODEL).operations, Budget())
     assert isinstance(answer, CompiledCounterexample)
-    assert answer.row == len(history) - 1
+    assert answer.position == len(history) - 1
     assert answer.configurations < 1_000
 
 

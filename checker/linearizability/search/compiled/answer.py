@@ -1,35 +1,41 @@
-"""The answers of the compiled search, which names operations by their rows."""
+"""The answers of the compiled search, which names operations by position in ``Operations``."""
 
 from __future__ import annotations
 
 from dataclasses import dataclass
-from typing import TypeAlias
+from typing import NamedTuple, TypeAlias
 
-from hearsay.checker.linearizability.answer import NotLinearizable, Undecided
-from hearsay.checker.linearizability.search.compiled.layout import Operations
-from hearsay.histories.columns.columns import Int64s
+from hearsay.checker.linearizability.answer import NotLinearizable
+from hearsay.checker.linearizability.search.compiled.layout import ExcerptOps
+from hearsay.checker.verdicts.causes import Cause
+
+
+class CompiledDeadEnd(NamedTuple):
+    """The number of a state, and the positions of a linearization that leads to it."""
+
+    state: int
+    order: tuple[int, ...]
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class CompiledCounterexample(NotLinearizable):
-    """A search's proof of a violation: no configuration was left when the op in ``row`` returned.
+    """A search's proof of a violation: no configuration was left when some op returned.
 
     Attributes:
-        row: The op's position in ``Operations``.  All rows here are such positions.
+        position: The position of that op.
         returned: The number of ops that had completed before that op.
         configurations: The number of configurations that the search explored.
-        dead_ends: A pair for each possible state at that point: the state's number, and the rows of
-            a linearization that leads to it.
-        excerpt: The rows and ops of a time interval that has no linearization from any initial
-            value, if the violation was found that way.
+        dead_ends: The states that were possible at that point.
+        excerpt: A time interval that has no linearization from any initial value, if the violation
+            was found that way.
         has_all_dead_ends: True if ``dead_ends`` has all states that were possible.
     """
 
-    row: int
+    position: int
     returned: int
     configurations: int
-    dead_ends: tuple[tuple[int, tuple[int, ...]], ...]
-    excerpt: tuple[Int64s, Operations] | None = None
+    dead_ends: tuple[CompiledDeadEnd, ...]
+    excerpt: ExcerptOps | None = None
     has_all_dead_ends: bool = True
 
 
@@ -37,8 +43,17 @@ class CompiledCounterexample(NotLinearizable):
 class CompiledOrder:
     """A linearization, and the number of configurations that the search explored for it."""
 
-    rows: tuple[int, ...]
+    positions: tuple[int, ...]
     configurations: int
 
 
-CompiledAnswer: TypeAlias = CompiledOrder | CompiledCounterexample | Undecided
+@dataclass(frozen=True, slots=True, kw_only=True)
+class CompiledUndecided:
+    """The budget ran out when the op at ``position`` returned."""
+
+    cause: Cause
+    position: int
+    configurations: int
+
+
+CompiledAnswer: TypeAlias = CompiledOrder | CompiledCounterexample | CompiledUndecided

@@ -18,9 +18,7 @@ and computing a row's successors twice does no harm.
 
 A row is ``[state, done..., pending..., used...]``. Each answered op in flight has a *slot*: a bit
 in ``done`` if it may change the state (a *mutator*), or in ``pending`` if it only reads (an
-*observer*). Equal indeterminate ops share a *lane*, a 16-bit counter in ``used``. With ``words``
-words in each mask, slot s is in the word ``1 + (s >> 6)`` or ``1 + words + (s >> 6)``, and lane l
-is in ``1 + 2 * words + (l >> 2)``.
+*observer*). Equal indeterminate ops share a *lane*, a 16-bit counter in ``used``.
 
 The *frontier* has the rows that explain the events so far. When an op completes, they are copied to
 the *pool*, and extended there until they include that op. Those *goals* become the next frontier. A
@@ -29,12 +27,15 @@ row's *trail* is the order of ops that led to it.
 
 from __future__ import annotations
 
+from typing import Final
+
 import numpy as np
 
 from hearsay.base.jit import inner_jit, jit
 from hearsay.checker.linearizability.search.compiled.expand import expand, is_linearized, is_ready
 from hearsay.checker.linearizability.search.compiled.problem import (
     ANY,
+    CONTINUE,
     EVENT,
     EXPANDED,
     EXPIRE,
@@ -45,12 +46,15 @@ from hearsay.checker.linearizability.search.compiled.problem import (
     GOALS,
     IN_EXPANSION,
     INVOKE,
-    LANE_BITS,
+    LACKS_OP,
+    LANE_MEMBERS_MAX,
     MISSES,
     MUTATORS,
+    NEW_ROW,
+    NO_LANE,
+    NO_OP,
     OBSERVERS,
     PAUSED,
-    PENDING,
     POOL_FULL,
     POOL_SIZE,
     REGISTER,
@@ -65,25 +69,35 @@ from hearsay.checker.linearizability.search.compiled.problem import (
     TRAILS_FULL,
     TRUNCATED,
     TRUNCATING,
+    UNLIMITED_WIDTH,
     UNREAD,
     Memory,
     Problem,
     Window,
 )
 from hearsay.checker.linearizability.search.compiled.rows import (
+    DONE_START,
     NO_ROOM,
+    STATE,
     append_to_trail,
     bit_of,
     copy,
     insert,
+    lane_index,
+    lane_shift,
+    pending_start,
     step,
+    word_of,
 )
+
+_TRIES_PER_GOAL: Final = 64
+"""A beam tries this many rows for each one that it may keep, and drops the rest; a guess."""
 
 
 @inner_jit
 def _add_in_flight(mode: int, problem: Problem, window: Window, op: int) -> None:
     """Add a newly invoked op to ``window``, the record of the ops in flight."""
-    slot = problem.slot[op]
+    slot = problem.slot_or_lane[op]
     if mode == REGISTER:
         kind = problem.kind[op]
         if problem.put[kind] != ANY:
@@ -95,9 +109,9 @@ def _add_in_flight(mode: int, problem: Problem, window: Window, op: int) -> None
         return
 
     window.slot_op[slot] = op
-    word = slot >> 6
+    word = word_of(slot)
     bit = bit_of(slot)
-    if problem.predecessor[op] >= 0:
+    if problem.predecessor[op] != NO_OP:
         window.masks[TIED, word] |= bit
     if problem.observer[op]:
         window.masks[OBSERVERS, word] |= bit
@@ -111,84 +125,82 @@ def _add_in_flight(mode: int, problem: Problem, window: Window, op: int) -> None
 @inner_jit
 def _add_to_lane(mode: int, problem: Problem, window: Window, op: int) -> None:
     """Count the indeterminate ``op`` in its lane, and open the lane if it is the first."""
-    lane = problem.slot[op]
-    if window.lane_op[lane] < 0:
+    lane = problem.slot_or_lane[op]
+    if window.lane_op[lane] == NO_OP:
         window.lane_op[lane] = op
         if mode == REGISTER:
-            _find_writers(problem, window, lane)
+            _find_substitutes(problem, window, lane)
     window.lane_count[lane] += 1
 
 
 @inner_jit
 def _order_equal_mutators(problem: Problem, window: Window, op: int) -> None:
     """Note which goes first: ``op``, or each other mutator of its kind in flight (rule 5)."""
-    # Rule 5 swaps two ops of one kind.  The swap must not break process order: the op that moves
-    # earlier must have no predecessor (``predecessor``), and the other no successor
-    # (``has_successor``).
-    slot = problem.slot[op]
-    for other in range(window.slot_op.size):
-        other_op = window.slot_op[other]
-        if other_op < 0 or other_op == op or problem.kind[other_op] != problem.kind[op]:
+    for slot in range(window.slot_op.size):
+        other = np.int64(window.slot_op[slot])
+        if other == NO_OP or problem.kind[other] != problem.kind[op]:
             continue
-        if problem.observer[other_op]:
+        if other == op or problem.observer[other]:
             continue
-        if problem.return_event[other_op] < problem.return_event[op]:
-            if problem.predecessor[other_op] < 0 and not problem.has_successor[op]:
-                window.preferred[slot, other >> 6] |= bit_of(other)
-        elif problem.predecessor[op] < 0 and not problem.has_successor[other_op]:
-            window.preferred[other, slot >> 6] |= bit_of(slot)
+        returns_first = problem.return_event[op] < problem.return_event[other]
+        first, second = (op, other) if returns_first else (other, op)
+
+        # The rule may move ``first`` before ``second``, which must not break process order.
+        if problem.predecessor[first] == NO_OP and not problem.has_successor[second]:
+            first_slot, second_slot = problem.slot_or_lane[first], problem.slot_or_lane[second]
+            window.must_follow[second_slot, word_of(first_slot)] |= bit_of(first_slot)
 
 
 @inner_jit
-def _find_writers(problem: Problem, window: Window, lane: int) -> None:
+def _find_substitutes(problem: Problem, window: Window, lane: int) -> None:
     """Note which indeterminate writes can stand in for which other ops, now that ``lane`` is new.
 
-    A lane is a group of indeterminate ops with equal calls. "Write 5" can do whatever "cas 1 to 5"
-    can, so ``window.lane_writer`` maps the lane of the cas to the lane of the write (rule 8 in the
-    module's docstring). Ops that must wait for an earlier op of their process are left out.
+    "Write 5" can do whatever "cas 1 to 5" can, so ``window.substitute_lane`` maps the lane of the
+    cas to the lane of the write (rule 8). Ops that must wait for an earlier op of their process are
+    left out.
     """
     op = window.lane_op[lane]
-    if problem.predecessor[op] >= 0:
+    if problem.predecessor[op] != NO_OP:
         return
     is_write = problem.need[problem.kind[op]] == ANY
     for other in range(window.lane_op.size):
         other_op = window.lane_op[other]
-        if other_op < 0 or problem.predecessor[other_op] >= 0:
+        if other_op == NO_OP or problem.predecessor[other_op] != NO_OP:
             continue
         if problem.put[problem.kind[other_op]] != problem.put[problem.kind[op]]:
             continue
         if is_write:
-            window.lane_writer[other] = lane
+            window.substitute_lane[other] = lane
         elif problem.need[problem.kind[other_op]] == ANY:
-            window.lane_writer[lane] = other
+            window.substitute_lane[lane] = other
 
 
 @inner_jit
 def _remove_in_flight(problem: Problem, window: Window, op: int) -> None:
     """Remove a completed op from ``window``, the record of the ops in flight."""
-    slot = problem.slot[op]
-    window.slot_op[slot] = -1
-    word = slot >> 6
+    slot = problem.slot_or_lane[op]
+    window.slot_op[slot] = NO_OP
+    word = word_of(slot)
     mask = ~bit_of(slot)
-    for row in range(window.masks.shape[0]):
-        window.masks[row, word] &= mask
+    for which in range(window.masks.shape[0]):
+        window.masks[which, word] &= mask
     for other in range(window.slot_op.size):
-        window.preferred[other, word] &= mask
-    for i in range(window.preferred.shape[1]):
-        window.preferred[slot, i] = 0
+        window.must_follow[other, word] &= mask
+    for i in range(window.must_follow.shape[1]):
+        window.must_follow[slot, i] = 0
 
 
 @inner_jit
 def _invoke(mode: int, problem: Problem, window: Window, memory: Memory, op: int) -> int:
     """Handle the invocation of ``op``; if it is read-only, linearize it wherever it fits already.
 
-    Return ``FINISHED`` on success. Two other results mean that nothing was done, and that the call
+    Return ``CONTINUE`` on success. Two other results mean that nothing was done, and that the call
     must be repeated: ``TRAILS_FULL`` asks for more room to record linearizations, and
     ``STEPS_MISSING`` for state transitions from the Python model.
     """
     scalars = memory.scalars
     observer = problem.is_answered[op] and problem.observer[op]
-    slot = np.int64(problem.slot[op])
+    slot = np.int64(problem.slot_or_lane[op])
     words = window.masks.shape[1]
     kind = problem.kind[op]
     if observer:
@@ -197,39 +209,40 @@ def _invoke(mode: int, problem: Problem, window: Window, memory: Memory, op: int
         # Look for missing steps before changing anything, as this call is then repeated.
         if mode == TABLE:
             for i in range(scalars[FRONTIER_SIZE]):
-                # The result is never read: the call only records a miss.
-                memory.scratch[4, 0] = step(mode, problem, memory, memory.frontier[i, 0], kind)
+                step(mode, problem, memory, memory.frontier[i, STATE], kind)  # It records a miss.
                 if scalars[MISSES]:
                     return STEPS_MISSING
 
     _add_in_flight(mode, problem, window, op)
     if not observer:
-        return FINISHED
+        return CONTINUE
 
     # Mark the observer as pending in each row, and clear that bit again where its answer fits.
-    word = 1 + words + (slot >> 6)
+    index = pending_start(words) + word_of(slot)
     bit = bit_of(slot)
     for i in range(scalars[FRONTIER_SIZE]):
-        memory.frontier[i, word] |= bit
-        if problem.predecessor[op] >= 0 and not is_ready(problem, window, slot, memory.frontier[i]):
+        memory.frontier[i, index] |= bit
+        if problem.predecessor[op] != NO_OP and not is_ready(
+            problem, window, slot, memory.frontier[i]
+        ):
             continue
-        after = step(mode, problem, memory, memory.frontier[i, 0], kind)
+        after = step(mode, problem, memory, memory.frontier[i, STATE], kind)
         if after >= 0:
-            memory.frontier[i, word] &= ~bit
+            memory.frontier[i, index] &= ~bit
             memory.frontier_trail[i] = append_to_trail(
                 memory, np.int64(memory.frontier_trail[i]), op
             )
-    return FINISHED
+    return CONTINUE
 
 
 @inner_jit
 def _free_lane(window: Window, lane: int) -> None:
     """Remove a lane (a group of equal indeterminate ops) from the record of the ops in flight."""
-    window.lane_op[lane] = -1
+    window.lane_op[lane] = NO_OP
     window.lane_count[lane] = 0
-    for other in range(window.lane_writer.size):
-        if other == lane or window.lane_writer[other] == lane:
-            window.lane_writer[other] = -1
+    for other in range(window.substitute_lane.size):
+        if other == lane or window.substitute_lane[other] == lane:
+            window.substitute_lane[other] = NO_LANE
 
 
 @inner_jit
@@ -239,10 +252,10 @@ def _expire_lane(window: Window, memory: Memory, lane: int) -> None:
     Each configuration counts how many of these ops took effect. Reset that counter for a new lane.
     """
     _free_lane(window, lane)
-    word = 1 + 2 * window.masks.shape[1] + (lane >> 2)
-    mask = ~(np.int64(0xFFFF) << np.int64(LANE_BITS * (lane & 3)))
+    index = lane_index(window.masks.shape[1], lane)
+    mask = ~(np.int64(LANE_MEMBERS_MAX) << lane_shift(lane))
     for i in range(memory.scalars[FRONTIER_SIZE]):
-        memory.frontier[i, word] &= mask
+        memory.frontier[i, index] &= mask
 
 
 @inner_jit
@@ -257,15 +270,15 @@ def _seed_pool(problem: Problem, window: Window, memory: Memory, op: int) -> boo
         scalars[SEEDED] = scalars[EXPANDED] = scalars[POOL_SIZE] = scalars[GOALS] = 0
         scalars[STAMP] += 1
     words = window.masks.shape[1]
-    slot = problem.slot[op]
-    row = memory.scratch[0]
+    slot = problem.slot_or_lane[op]
+    row = memory.scratch[NEW_ROW]
     while scalars[SEEDED] < scalars[FRONTIER_SIZE]:
         copy(row, memory.frontier[scalars[SEEDED]])
         # Clear the bit of the returning op: every surviving row has linearized it, and its slot
         # will be reused.
-        flag = GOAL if is_linearized(problem, window, op, row) else PENDING
+        flag = GOAL if is_linearized(problem, window, op, row) else LACKS_OP
         if flag == GOAL:
-            row[1 + (slot >> 6)] &= ~bit_of(slot)
+            row[DONE_START + word_of(slot)] &= ~bit_of(slot)
         i = insert(window, memory, row, flag, words)
         if i == NO_ROOM:
             return False
@@ -276,7 +289,7 @@ def _seed_pool(problem: Problem, window: Window, memory: Memory, op: int) -> boo
 
 
 @inner_jit
-def _is_done(problem: Problem, window: Window, memory: Memory, op: int) -> bool:
+def _is_linearized_everywhere(problem: Problem, window: Window, memory: Memory, op: int) -> bool:
     """Return whether ``op`` has taken effect in all current configurations."""
     for i in range(memory.scalars[FRONTIER_SIZE]):
         if not is_linearized(problem, window, op, memory.frontier[i]):
@@ -286,18 +299,19 @@ def _is_done(problem: Problem, window: Window, memory: Memory, op: int) -> bool:
 
 @inner_jit
 def _linearize(
-    mode: int, problem: Problem, window: Window, memory: Memory, op: int, width: int, limit: int
+    mode: int, problem: Problem, window: Window, memory: Memory, op: int, width: int, pause_at: int
 ) -> int:
     """Extend each configuration in all possible ways to include ``op``, which is now completing.
 
-    The results replace the current configurations. Return ``FINISHED`` on success, ``STUCK`` if
-    there are no results, or another status code if the JIT function must stop early.
+    The results replace the current configurations. Return ``CONTINUE`` on success, ``STUCK`` if
+    there are no results, or another status code if the JIT function must stop early. It pauses
+    once ``scalars[EXPLORED]`` has reached ``pause_at``.
     """
     scalars = memory.scalars
     if not _seed_pool(problem, window, memory, op):
         return POOL_FULL
-    status = _expand_pool(mode, problem, window, memory, op, width, limit)
-    if status != FINISHED:
+    status = _expand_pool(mode, problem, window, memory, op, width, pause_at)
+    if status != CONTINUE:
         return status
     if not scalars[GOALS]:
         return STUCK
@@ -310,26 +324,26 @@ def _linearize(
             rows += 1
     scalars[FRONTIER_SIZE] = rows
     scalars[IN_EXPANSION] = 0
-    return FINISHED
+    return CONTINUE
 
 
 @inner_jit
 def _expand_pool(
-    mode: int, problem: Problem, window: Window, memory: Memory, op: int, width: int, limit: int
+    mode: int, problem: Problem, window: Window, memory: Memory, op: int, width: int, pause_at: int
 ) -> int:
-    """Expand the rows of the pool that lack ``op``; return ``FINISHED``, or why it must pause."""
+    """Expand the rows of the pool that lack ``op``; return ``CONTINUE``, or why it must pause."""
     scalars = memory.scalars
     # Expanding one row adds at most this many entries to ``trail_op``.
     trail_entries = (window.slot_op.size + window.lane_op.size + 1) * (window.slot_op.size + 2)
     while scalars[EXPANDED] < scalars[POOL_SIZE]:
         i = scalars[EXPANDED]
-        if memory.pool_flag[i] == PENDING:
-            # Drop the remaining rows once enough were found, or too many were tried.
-            if width and (scalars[GOALS] >= width or i >= 64 * width):
+        if memory.pool_flag[i] == LACKS_OP:
+            is_beam_full = scalars[GOALS] >= width or i >= _TRIES_PER_GOAL * width
+            if width != UNLIMITED_WIDTH and is_beam_full:  # Drop the remaining rows.
                 if not scalars[TRUNCATED]:  # The engine saves the frontier, then calls again.
                     return TRUNCATING
                 break
-            if scalars[EXPLORED] >= limit:
+            if scalars[EXPLORED] >= pause_at:
                 return PAUSED
             if memory.trail_op.size - scalars[TRAILS] < trail_entries:
                 return TRAILS_FULL
@@ -338,7 +352,7 @@ def _expand_pool(
             if scalars[MISSES]:
                 return STEPS_MISSING
         scalars[EXPANDED] += 1
-    return FINISHED
+    return CONTINUE
 
 
 @inner_jit
@@ -347,47 +361,54 @@ def _clear_slot(problem: Problem, memory: Memory, op: int) -> None:
 
     Distinct configurations stay distinct, so there are no duplicates to remove.
     """
-    word = 1 + (problem.slot[op] >> 6)
-    mask = ~bit_of(problem.slot[op])
+    index = DONE_START + word_of(problem.slot_or_lane[op])
+    mask = ~bit_of(problem.slot_or_lane[op])
     for i in range(memory.scalars[FRONTIER_SIZE]):
-        memory.frontier[i, word] &= mask
+        memory.frontier[i, index] &= mask
 
 
 @jit
 def advance(
-    mode: int, problem: Problem, window: Window, memory: Memory, width: int, work: int, until: int
+    mode: int,
+    problem: Problem,
+    window: Window,
+    memory: Memory,
+    width: int,
+    work_max: int,
+    until: int,
 ) -> int:
     """Advance the search; return why it stopped, as a status code of ``problem.py``.
 
     Args:
         width: The beam width. When an op completes, stop once this many configurations explain its
-            answer; 0 means find all.
-        work: Pause after making this many configurations.
+            answer, unless it is ``UNLIMITED_WIDTH``.
+        work_max: Pause after making this many configurations.
         until: Pause before the event (invocation, completion or expiry) with this number.
     """
     scalars = memory.scalars
-    limit = scalars[EXPLORED] + work
+    pause_at = scalars[EXPLORED] + work_max
     last = problem.event_type.size
     while scalars[EVENT] < last:
         if scalars[EVENT] == until:
             return PAUSED
-        op = np.int64(problem.event_op[scalars[EVENT]])
-        status = FINISHED
+        subject = np.int64(problem.event_subject[scalars[EVENT]])
+        status = CONTINUE
         if problem.event_type[scalars[EVENT]] == INVOKE:
-            status = _invoke(mode, problem, window, memory, op)
+            status = _invoke(mode, problem, window, memory, subject)
         elif problem.event_type[scalars[EVENT]] == EXPIRE:
-            # For this type of event, ``op`` is the number of a lane.
-            _expire_lane(window, memory, op)
+            _expire_lane(window, memory, subject)
         else:
             # Usually all rows have linearized the op already, and no new row is needed.
-            if scalars[IN_EXPANSION] or not _is_done(problem, window, memory, op):
-                status = _linearize(mode, problem, window, memory, op, width, limit)
+            if scalars[IN_EXPANSION] or not _is_linearized_everywhere(
+                problem, window, memory, subject
+            ):
+                status = _linearize(mode, problem, window, memory, subject, width, pause_at)
             else:
-                _clear_slot(problem, memory, op)
-            if status == FINISHED:
+                _clear_slot(problem, memory, subject)
+            if status == CONTINUE:
                 scalars[RETURNED] += 1
-                _remove_in_flight(problem, window, op)
-        if status != FINISHED:
+                _remove_in_flight(problem, window, subject)
+        if status != CONTINUE:
             return status
         scalars[EVENT] += 1
     return FINISHED
@@ -397,11 +418,10 @@ def advance(
 def rebuild_window(mode: int, problem: Problem, window: Window, event: int) -> None:
     """Fill the empty ``window`` with the ops in flight just before event number ``event``."""
     for i in range(event):
-        op = np.int64(problem.event_op[i])
+        subject = np.int64(problem.event_subject[i])
         if problem.event_type[i] == INVOKE:
-            _add_in_flight(mode, problem, window, op)
+            _add_in_flight(mode, problem, window, subject)
         elif problem.event_type[i] == EXPIRE:
-            # For this type of event, ``op`` is the number of a lane.
-            _free_lane(window, op)
+            _free_lane(window, subject)
         else:
-            _remove_in_flight(problem, window, op)
+            _remove_in_flight(problem, window, subject)

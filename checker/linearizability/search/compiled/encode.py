@@ -22,10 +22,15 @@ from hearsay.checker.interface.model import (
     is_sum_model,
     is_value_model,
 )
-from hearsay.checker.linearizability.search.compiled.layout import KnownSteps, Operations
+from hearsay.checker.linearizability.search.compiled.layout import (
+    KnownSteps,
+    NeedAndPut,
+    Operations,
+)
 from hearsay.checker.linearizability.search.compiled.precomputed import precompute
 from hearsay.checker.linearizability.search.compiled.problem import (
     ANY,
+    BLOCKED,
     COUNTER,
     LOOKUP,
     REGISTER,
@@ -44,29 +49,29 @@ _COUNTER_OFFSET: Final = 2**50
 class StepCache(Generic[State]):
     """The step function of a model, with states numbered in the order in which they are found."""
 
-    def __init__(self, model: Model[State], kinds: Sequence[Op]) -> None:
+    def __init__(self, model: Model[State], examples: Sequence[Op]) -> None:
         """Start with the initial state as number 0.
 
-        Ops with the same call and answer are of one *kind*; ``kinds`` has an example of each.
+        Ops with the same call and answer are of one *kind*; ``examples`` has an op of each.
         """
         self._model = model
-        self._kinds = kinds
+        self._examples = examples
         self.states: list[State] = [model.initial]
         self._numbers: dict[State, int] = {model.initial: 0}
         self._cache: dict[tuple[int, int], int] = {}
 
     def __call__(self, state: int, kind: int) -> int:
-        """Return the state after an op of this kind, or -1 if its answer does not fit."""
+        """Return the state after an op of this kind, or ``BLOCKED`` if its answer does not fit."""
         known = self._cache.get((state, kind))
         if known is None:
             known = self._cache[state, kind] = self._compute(state, kind)
         return known
 
     def _compute(self, state: int, kind: int) -> int:
-        op = self._kinds[kind]
+        op = self._examples[kind]
         after = self._model.step(self.states[state], op.call, answer_of(op))
         if isinstance(after, Inconsistent):
-            return -1
+            return BLOCKED
         number = self._numbers.setdefault(after, len(self.states))
         if number == len(self.states):
             self.states.append(after)
@@ -83,14 +88,14 @@ class Encoded(Generic[State]):
         states: The model's state for each state number; None for a counter, whose numbers are sums.
             A number past the end of this list stands for many states. For example, all strings that
             are not a prefix of any read's answer share one number.
-        steps: The model's step function on state numbers; None if the JIT function needs no
+        step_cache: The model's step function on state numbers; None if the JIT function needs no
             callback.
     """
 
     operations: Operations
     ops: Sequence[Op]
     states: Sequence[Any] | None
-    steps: StepCache[State] | None
+    step_cache: StepCache[State] | None
 
     def state(self, number: int) -> Any:
         """Return the model's state with this number."""
@@ -100,27 +105,28 @@ class Encoded(Generic[State]):
 def encode(ops: Sequence[Op], model: Model[State]) -> Encoded[State]:
     """Encode one object's operations as numbers.  Cost: O(n)."""
     ops = [op for op in ops if not isinstance(op.outcome, Failed)]
-    kind = _numbered(kind_of(op, model) for op in ops)
-    examples = list(dict(zip(kind.tolist(), ops, strict=True)).values())
+    kind_of_op = _numbered(kind_of(op, model) for op in ops)
+    example_of_kind = dict(zip(kind_of_op.tolist(), ops, strict=True))
+    examples = list(example_of_kind.values())
     observes = [model.observes_only(op.call, answer_of(op)) for op in examples]
-    encoded = _encode_model(model, examples, observes, op_count=len(ops))
+    encoded_model = _encode_model(model, examples, observes, op_count=len(ops))
 
     operations = Operations(
-        mode=encoded.mode,
-        initial=encoded.initial,
+        mode=encoded_model.mode,
+        initial=encoded_model.initial,
         invoked=np.array([op.invoked for op in ops], dtype=np.int64),
         completed=np.array([op.completed for op in ops], dtype=np.int64),
         early=np.zeros(len(ops), dtype=np.bool_),
         process=np.array([op.process for op in ops], dtype=np.int64),
-        kind=kind,
-        observer=np.array(observes, dtype=np.uint8)[kind],
-        need=np.array([need for need, _ in encoded.pairs], dtype=np.int64),
-        put=np.array([put for _, put in encoded.pairs], dtype=np.int64),
+        kind=kind_of_op,
+        observer=np.array(observes, dtype=np.uint8)[kind_of_op],
+        need=np.array([need for need, _ in encoded_model.pairs], dtype=np.int64),
+        put=np.array([put for _, put in encoded_model.pairs], dtype=np.int64),
         call_id=_numbered(call_key(op.call) for op in examples),
-        value_count=encoded.value_count,
-        steps=encoded.known_steps,
+        value_count=encoded_model.value_count,
+        known_steps=encoded_model.known_steps,
     )
-    return Encoded(operations, ops, encoded.states, encoded.step_cache)
+    return Encoded(operations, ops, encoded_model.states, encoded_model.step_cache)
 
 
 class _EncodedModel(NamedTuple):
@@ -128,8 +134,8 @@ class _EncodedModel(NamedTuple):
 
     mode: int
     initial: int
-    pairs: Sequence[tuple[int, int]]
-    """One ``(need, put)`` for each kind of op, as in ``rows.step``."""
+    pairs: Sequence[NeedAndPut]
+    """One for each kind of op."""
     states: Sequence[Any] | None = None
     value_count: int = 0
     known_steps: KnownSteps | None = None
@@ -140,18 +146,17 @@ def _encode_model(
     model: Model[State], examples: Sequence[Op], observes: Sequence[bool], *, op_count: int
 ) -> _EncodedModel:
     """Choose the fastest mode that suits the model; ``examples`` has one op of each kind."""
-    answered = [(op.call, answer_of(op)) for op in examples]
-    if is_sum_model(model) and (sums := _encode_counter(answered, model, op_count)) is not None:
-        initial, pairs = sums
-        return _EncodedModel(COUNTER, initial, pairs)
+    calls_and_answers = [(op.call, answer_of(op)) for op in examples]
+    if is_sum_model(model) and (counter := _encode_counter(calls_and_answers, model, op_count)):
+        return counter
 
     if is_value_model(model):
         numbers: dict[Hashable, int] = {model.initial: 0}
         pairs = []
-        for (call, answer), is_observer in zip(answered, observes, strict=True):
+        for (call, answer), is_observer in zip(calls_and_answers, observes, strict=True):
             need = _intern(numbers, model.needs(call, answer))
             put = ANY if is_observer else _intern(numbers, model.installs(call, answer))
-            pairs.append((need, put))
+            pairs.append(NeedAndPut(need, put))
         return _EncodedModel(
             REGISTER, initial=0, pairs=pairs, states=list(numbers), value_count=len(numbers)
         )
@@ -164,7 +169,7 @@ def _encode_model(
 
     # The search asks any other model for each transition when it first needs it.
     cache = StepCache(model, examples)
-    pairs = [(ANY, LOOKUP)] * len(examples)
+    pairs = [NeedAndPut(ANY, LOOKUP)] * len(examples)
     return _EncodedModel(TABLE, initial=0, pairs=pairs, states=cache.states, step_cache=cache)
 
 
@@ -175,29 +180,26 @@ def _numbered(keys: Iterable[Hashable]) -> Int32s:
 
 
 def _encode_counter(
-    answered: Sequence[tuple[Call, Ok | None]], model: SumModel, count: int
-) -> tuple[int, list[tuple[int, int]]] | None:
-    """Encode a counter: return its initial value, and (value afterwards, amount added) per op.
+    calls_and_answers: Sequence[tuple[Call, Ok | None]], model: SumModel, op_count: int
+) -> _EncodedModel | None:
+    """Encode a counter, given the call and the answer of each kind of op.
 
-    "Add 2 -> 7" gives (7 + ``_COUNTER_OFFSET``, 2): all values are shifted to make them positive.
-    An op that does not reveal the value gives (``ANY``, 2). Return None if an answer is not a
-    possible value, or if the counter could reach ``_COUNTER_OFFSET`` in size. ``count`` is the
-    length of the history.
+    "Add 2 -> 7" needs 7 + ``_COUNTER_OFFSET``, and puts 2. An op that does not reveal the sum needs
+    ``ANY``. Return None if an answer is no possible sum, or if a sum could reach the offset.
     """
-    first = model.initial_sum
-    pairs: list[tuple[int, int]] = []
-    for call, answer in answered:
-        amount = model.adds(call, answer)
-        if amount is None:
+    initial_sum = model.initial_sum
+    pairs: list[NeedAndPut] = []
+    for call, answer in calls_and_answers:
+        effect = model.adds(call, answer)
+        if effect is None:
             return None
-        need, added = amount
-        if (
-            abs(first) + (count + 1) * abs(added) >= _COUNTER_OFFSET
-            or abs(need or 0) >= _COUNTER_OFFSET
-        ):
+        sum_after, added = effect
+        largest_sum = max(abs(initial_sum) + (op_count + 1) * abs(added), abs(sum_after or 0))
+        if largest_sum >= _COUNTER_OFFSET:
             return None
-        pairs.append((ANY if need is None else need + _COUNTER_OFFSET, added))
-    return first + _COUNTER_OFFSET, pairs
+        need = ANY if sum_after is None else sum_after + _COUNTER_OFFSET
+        pairs.append(NeedAndPut(need, put=added))
+    return _EncodedModel(COUNTER, initial_sum + _COUNTER_OFFSET, pairs)
 
 
 def _intern(numbers: dict[Hashable, int], value: Hashable | None) -> int:

@@ -14,8 +14,7 @@ that it gets stuck, with no configuration that explains the next answer, after i
   4. At last it starts again from where it first dropped a configuration, with ever wider beams.
 
 In the arrays, a configuration is a *row*, the current ones are the *frontier*, and new ones are
-made in the *pool*. A *trail* is the order of ops that led to a row. ``_row_of`` and the answers use
-"row" in another sense: an op's position in ``Operations``.
+made in the *pool*. A *trail* is the order of ops that led to a row.
 """
 
 from __future__ import annotations
@@ -27,44 +26,59 @@ from typing import Final
 import numpy as np
 
 from hearsay.checker.interface.base import Budget
-from hearsay.checker.linearizability.answer import Undecided
 from hearsay.checker.linearizability.search.compiled import breadth_first
 from hearsay.checker.linearizability.search.compiled.answer import (
     CompiledAnswer,
     CompiledCounterexample,
+    CompiledDeadEnd,
     CompiledOrder,
+    CompiledUndecided,
 )
 from hearsay.checker.linearizability.search.compiled.layout import (
-    KnownSteps,
     Layout,
     Operations,
     cut_excerpt,
     lay_out,
 )
 from hearsay.checker.linearizability.search.compiled.problem import (
+    EMPTY_KEY,
+    EMPTY_TRAIL,
     EVENT,
     EXPLORED,
     FINISHED,
     FRONTIER_SIZE,
     IN_EXPANSION,
     LANES_PER_WORD,
+    MASK_COUNT,
     MISSES,
+    NO_LANE,
+    NO_OP,
     PAUSED,
     POOL_FULL,
     POOL_SIZE,
     REGISTER,
     RETURNED,
     SCALAR_COUNT,
+    SCRATCH_ROWS,
     STEPS_MISSING,
     STUCK,
     TRAILS,
     TRAILS_FULL,
     TRUNCATED,
     TRUNCATING,
+    UNLIMITED_WIDTH,
     Memory,
     Window,
 )
-from hearsay.checker.linearizability.search.compiled.rows import compact_trails, rehash
+from hearsay.checker.linearizability.search.compiled.rows import (
+    DONE_START,
+    STATE,
+    bit_of,
+    compact_trails,
+    lanes_start,
+    rehash,
+    word_of,
+)
 from hearsay.checker.linearizability.search.compiled.steps import (
     INITIAL_STEPS,
     MISSES_MAX,
@@ -76,6 +90,10 @@ from hearsay.checker.linearizability.search.compiled.steps import (
 from hearsay.checker.verdicts.causes import Cause
 from hearsay.histories.columns.columns import Int32s, Int64s
 
+_TO_THE_END: Final = -1
+"""In place of the event at which to pause."""
+
+# The numbers below are guesses, unless their comments give a time.
 _INITIAL_WIDTH: Final = 16
 """The initial beam width: how many configurations the search keeps after each completion."""
 _WIDTH_FACTOR: Final = 4
@@ -89,6 +107,7 @@ _REWIND_FACTOR: Final = 4
 _EXCERPT_SIZES: Final = (4, 12, 32, 128, 512, 2048)
 """The sizes, in ops, of the history excerpts to check around the op where the search is stuck."""
 _EXCERPT_STATES_MAX: Final = 20_000
+"""The most configurations to keep at one time, on one excerpt."""
 _EXCERPT_WORK_MAX: Final = 200_000
 """The most configurations to try on one excerpt of the history; they take about 0.1 s."""
 _CHECKPOINT_EVENTS: Final = 256
@@ -98,7 +117,11 @@ _CHECKPOINT_EVENTS_MAX: Final = 1024
 _EASY_ROWS: Final = 4
 """A search that holds at most this many configurations is doing well, and saves them less often."""
 _INITIAL_ROWS: Final = 1 << 12
+"""The pool begins with room for this many rows."""
 _INITIAL_TRAILS: Final = 1 << 18
+"""The trails begin with room for at least this many entries."""
+_INITIAL_EXPANSIONS: Final = 4
+"""They also begin with room for expanding at least this many rows."""
 WORK_QUANTUM: Final = 1 << 17
 """The deadline is checked after this many configurations, which take tens of milliseconds."""
 _WORK_PER_STATE: Final = 50
@@ -127,12 +150,17 @@ def decide(
             call, in configurations.
     """
     layout = lay_out(operations, look_ahead=look_ahead)
-    run = _BeamSearch(layout, operations.mode, [operations.initial], budget, step, on_work)
-    run.load_steps(operations.steps)
-    if operations.mode == REGISTER:
-        run.full_history = operations
-    run.look_ahead = look_ahead
-    return run.answer()
+    search = _BeamSearch(
+        layout,
+        operations,
+        [operations.initial],
+        budget,
+        work_max=_WORK_PER_STATE * budget.states_max,
+        step=step,
+        look_ahead=look_ahead,
+        on_work=on_work,
+    )
+    return search.answer()
 
 
 def decide_from_any_value(
@@ -147,15 +175,14 @@ def decide_from_any_value(
     needed = np.unique(part.need[part.kind])
     # ``part.value_count`` stands for every value that no op needs to see.
     initial = [*needed[needed >= 0].tolist(), part.value_count]
-    run = _BeamSearch(layout, part.mode, initial, budget, step=None, on_work=None)
-    run.seed_early_ops(layout.problem.slot[part.early[layout.rows]].tolist())
-    run.work_max = _EXCERPT_WORK_MAX
-    return run.exact_answer()
+    search = _BeamSearch(layout, part, initial, budget, work_max=_EXCERPT_WORK_MAX)
+    search.seed_early_ops(layout.problem.slot_or_lane[part.early[layout.positions]].tolist())
+    return search.exact_answer()
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class _Snapshot:
-    """A checkpoint of the search: the configurations (``frontier``) just before ``event``.
+class _Checkpoint:
+    """The configurations (``frontier``) just before ``event``.
 
     ``is_exact`` is true if the beam search had not dropped any configuration up to that point.
     """
@@ -167,47 +194,73 @@ class _Snapshot:
     is_exact: bool
 
 
+@dataclass(slots=True)
+class _Retries:
+    """The dead ends of a beam search; ``attempts`` counts those since it last got further."""
+
+    attempts: int = 0
+    farthest_event: int = 0
+
+    @property
+    def width(self) -> int:
+        return int(_INITIAL_WIDTH * _WIDTH_FACTOR**self.attempts)
+
+    def note_progress(self, event: int) -> None:
+        if event > self.farthest_event:  # It has got past the hard place, so a narrow beam will do.
+            self.attempts = 0
+
+    def note_dead_end(self, event: int) -> None:
+        self.note_progress(event)
+        self.attempts += 1
+        self.farthest_event = max(self.farthest_event, event)
+
+
 class _OutOfBudget(Exception):
     def __init__(self, cause: Cause) -> None:
         self.cause = cause
 
 
 class _BeamSearch:
-    """One breadth-first beam search: the JIT function's arrays, and checkpoints to retry from."""
+    """One breadth-first beam search: the JIT function's arrays, and checkpoints to retry from.
+
+    It begins in any of the states ``initial``, and gives up once it has tried ``work_max``
+    configurations. The other arguments are as for ``decide``.
+    """
 
     def __init__(
         self,
         layout: Layout,
-        mode: int,
+        operations: Operations,
         initial: Sequence[int],
         budget: Budget,
-        step: Transition | None,
-        on_work: Callable[[int], None] | None,
+        *,
+        work_max: int,
+        step: Transition | None = None,
+        look_ahead: bool = True,
+        on_work: Callable[[int], None] | None = None,
     ) -> None:
         self._layout = layout
-        self._mode = mode
+        self._operations = operations
+        self._mode = operations.mode
         self._budget = budget
+        self._work_max = work_max
         self._step = step
+        self._look_ahead = look_ahead
         self._on_work = on_work
-        words = max(1, (layout.slots + 63) // 64)
-        self._row_words = 1 + 2 * words + (layout.lanes + LANES_PER_WORD - 1) // LANES_PER_WORD
-        self._words = words
-        self._window = _new_window(layout, words)
-        self._memory = _new_memory(self._row_words, layout)
+
+        self._mask_words = max(1, (layout.slots + 63) // 64)
+        lane_words = (layout.lanes + LANES_PER_WORD - 1) // LANES_PER_WORD
+        self._row_words = lanes_start(self._mask_words) + lane_words
+        self._window = _new_window(layout, self._mask_words)
+        self._memory = add_known_steps(_new_memory(self._row_words, layout), operations.known_steps)
         while self._memory.pool.shape[0] < len(initial):
-            self._memory = _with_rows(self._memory, 2 * self._memory.pool.shape[0])
-        self._memory.frontier[: len(initial), 0] = initial
+            self._memory = _with_empty_rows(self._memory, 2 * self._memory.pool.shape[0])
+        self._memory.frontier[: len(initial), STATE] = initial
         self._memory.scalars[FRONTIER_SIZE] = len(initial)
-        self.work_max = _WORK_PER_STATE * budget.states_max
-        """The search gives up once it has tried this many configurations."""
-        self.full_history: Operations | None = None
-        """The full history, for trying quick proofs of a violation; set only for registers."""
-        self.look_ahead = True
-        """True if the search looks ahead at later answers."""
-        self._excerpt_proof: CompiledCounterexample | None = None
-        self._exact_snapshot = self._snapshot()
+
+        self._exact_checkpoint = self._capture()
         """The last saved point of the search before the beam first dropped a configuration."""
-        self._snapshots = [self._exact_snapshot]
+        self._checkpoints = [self._exact_checkpoint]
 
     def seed_early_ops(self, slots: Sequence[int]) -> None:
         """Allow for ops that may have taken effect before this excerpt of the history began.
@@ -216,126 +269,111 @@ class _BeamSearch:
         """
         for slot in slots:
             rows = int(self._memory.scalars[FRONTIER_SIZE])
-            done = self._memory.frontier[:rows].copy()
-            done[:, 1 + (slot >> 6)] |= np.int64(1) << np.int64(slot & 63)
+            with_op_done = self._memory.frontier[:rows].copy()
+            with_op_done[:, DONE_START + word_of(slot)] |= bit_of(slot)
             while self._memory.pool.shape[0] < 2 * rows:
-                larger = _with_rows(self._memory, 2 * self._memory.pool.shape[0])
+                larger = _with_empty_rows(self._memory, 2 * self._memory.pool.shape[0])
                 larger.frontier[:rows] = self._memory.frontier[:rows]
                 self._memory = larger
-            self._memory.frontier[rows : 2 * rows] = done
+            self._memory.frontier[rows : 2 * rows] = with_op_done
             self._memory.scalars[FRONTIER_SIZE] = 2 * rows
-
-    def load_steps(self, steps: KnownSteps | None) -> None:
-        """Load the model's precomputed state transitions, unless ``steps`` is None."""
-        self._memory = add_known_steps(self._memory, steps)
 
     def answer(self) -> CompiledAnswer:
         """Run a beam search that widens whenever it gets stuck, and return the answer."""
-        return self._run(self._search)
+        try:
+            return self._search()
+        except _OutOfBudget as error:
+            return self._undecided(error.cause)
 
     def exact_answer(self) -> CompiledAnswer:
         """Search without ever dropping a configuration, and return the answer."""
-        return self._run(lambda: self._advance(width=0, until=-1))
-
-    def _run(self, search: Callable[[], int]) -> CompiledAnswer:
         try:
-            status = search()
+            return self._answer_for(self._advance(UNLIMITED_WIDTH, until=_TO_THE_END))
         except _OutOfBudget as error:
-            scalars = self._memory.scalars
-            return Undecided(
-                cause=error.cause,
-                op_index=self._row_of(int(scalars[EVENT])),
-                configurations=int(scalars[EXPLORED]),
-            )
-        if status == FINISHED:
-            order = self._trail(int(self._memory.frontier_trail[0]))
-            return CompiledOrder(order, int(self._memory.scalars[EXPLORED]))
-        return self._excerpt_proof or self._counterexample()
+            return self._undecided(error.cause)
 
-    def _search(self) -> int:
-        """Run the beam search; return ``FINISHED``, or ``STUCK`` for a proven violation.
+    @property
+    def _event(self) -> int:
+        return int(self._memory.scalars[EVENT])
 
-        A dead end proves nothing if configurations were dropped on the way. The search then retries
-        from a recent checkpoint with a wider beam, and as a last resort calls
-        ``_search_exhaustively``.
-        """
-        width = _INITIAL_WIDTH
-        attempts = 0  # The number of dead ends since the search last got past ``farthest``.
-        farthest = 0  # The latest event at which it has got stuck.
+    def _is_certain(self, status: int) -> bool:
+        """Return whether the search is over; a dead end proves nothing if rows were dropped."""
+        return status == FINISHED or (status == STUCK and not self._memory.scalars[TRUNCATED])
+
+    def _search(self) -> CompiledAnswer:
+        """Take the steps that the module's docstring lists."""
+        retries = _Retries()
         interval = _CHECKPOINT_EVENTS
         while True:
-            event = int(self._memory.scalars[EVENT])
-            status = self._advance(width, until=(event // interval + 1) * interval)
-            event = int(self._memory.scalars[EVENT])
-            if status == FINISHED or (status == STUCK and not self._memory.scalars[TRUNCATED]):
-                return status
+            width = retries.width
+            next_checkpoint = (self._event // interval + 1) * interval
+            status = self._advance(width, until=next_checkpoint)
+            if self._is_certain(status):
+                return self._answer_for(status)
 
             if status == PAUSED:
-                self._checkpoint()
-                is_easy = self._memory.scalars[FRONTIER_SIZE] <= _EASY_ROWS
-                interval = (
-                    min(2 * interval, _CHECKPOINT_EVENTS_MAX) if is_easy else _CHECKPOINT_EVENTS
-                )
-                # The search has got past the place where it was stuck, so a narrow beam will do.
-                if event > farthest:
-                    width, attempts = _INITIAL_WIDTH, 0
+                self._save_checkpoint()
+                interval = self._next_interval(interval)
+                retries.note_progress(self._event)
                 continue
 
             # The search is stuck, but perhaps only because it has dropped configurations.
-            interval = _CHECKPOINT_EVENTS
-            attempts = attempts + 1 if event <= farthest else 1
-            farthest = max(farthest, event)
-            if attempts == _ATTEMPTS_BEFORE_EXCERPTS and self.full_history is not None:
-                self._excerpt_proof = self._refute_by_excerpt(
-                    self.full_history, self._row_of(event)
-                )
-                if self._excerpt_proof is not None:
-                    return STUCK
-            if attempts > _ATTEMPTS:
+            retries.note_dead_end(self._event)
+            tries_excerpts = (
+                retries.attempts == _ATTEMPTS_BEFORE_EXCERPTS and self._mode == REGISTER
+            )
+            if tries_excerpts and (proof := self._refute_by_excerpt()):
+                return proof
+            if retries.attempts > _ATTEMPTS:
                 return self._search_exhaustively(width)
 
-            width = _INITIAL_WIDTH * _WIDTH_FACTOR**attempts
-            checkpoints_back = min(_REWIND_FACTOR ** (attempts - 1), len(self._snapshots))
-            self._restore(self._snapshots[-checkpoints_back])
+            steps_back = min(_REWIND_FACTOR ** (retries.attempts - 1), len(self._checkpoints))
+            self._restore(self._checkpoints[-steps_back])
+            interval = _CHECKPOINT_EVENTS
 
-    def _search_exhaustively(self, width: int) -> int:
+    def _next_interval(self, interval: int) -> int:
+        """Return the number of events until the next checkpoint."""
+        is_easy = self._memory.scalars[FRONTIER_SIZE] <= _EASY_ROWS
+        return min(2 * interval, _CHECKPOINT_EVENTS_MAX) if is_easy else _CHECKPOINT_EVENTS
+
+    def _search_exhaustively(self, width: int) -> CompiledAnswer:
         """Search again, with an ever wider beam, until the result is certain.
 
-        Each attempt starts at the last checkpoint that still had all configurations. Return
-        ``FINISHED`` if there is a linearization, or ``STUCK`` for a proven violation.
+        Each attempt starts at the last checkpoint that still had all configurations.
         """
         while True:
             width *= _WIDTH_FACTOR
             if width > self._budget.states_max:
-                width = 0  # Keep all configurations.
-            self._restore(self._exact_snapshot)
-            status = self._advance(width, until=-1)
-            if status == FINISHED or not self._memory.scalars[TRUNCATED]:
-                return status
+                width = UNLIMITED_WIDTH
+            self._restore(self._exact_checkpoint)
+            status = self._advance(width, until=_TO_THE_END)
+            if self._is_certain(status):
+                return self._answer_for(status)
 
-    def _refute_by_excerpt(self, history: Operations, row: int) -> CompiledCounterexample | None:
-        """Look for a violation in short excerpts of the history; return its proof, or None.
+    def _refute_by_excerpt(self) -> CompiledCounterexample | None:
+        """Look for a violation in short excerpts around the completion where the search is stuck.
 
-        The search is stuck at the completion of op number ``row``. With look-ahead
-        (``look_ahead``), a later answer may be the cause, so the excerpts extend past that
+        With look-ahead, a later answer may be the cause, so the excerpts extend past that
         completion. Without it, they end there, and the proof names that op.
         """
+        history, stuck_op = self._operations, self._current_position()
         for size in _EXCERPT_SIZES:
-            rows, part = cut_excerpt(history, row, size, size_after=size if self.look_ahead else 0)
-            found = decide_from_any_value(part, self._budget)
+            completions_after = size if self._look_ahead else 0
+            excerpt = cut_excerpt(history, stuck_op, size, completions_after)
+            found = decide_from_any_value(excerpt.operations, self._budget)
             if not isinstance(found, CompiledCounterexample):
                 continue
-            if not self.look_ahead:
+            if not self._look_ahead:
                 return replace(self._counterexample(), has_all_dead_ends=False)
-            stuck_row = int(rows[found.row])
-            returned = int(np.count_nonzero(history.completed < history.completed[stuck_row]))
-            return replace(found, row=stuck_row, returned=returned, excerpt=(rows, part))
+            position = int(excerpt.positions[found.position])
+            returned = int(np.count_nonzero(history.completed < history.completed[position]))
+            return replace(found, position=position, returned=returned, excerpt=excerpt)
         return None
 
     def _advance(self, width: int, until: int) -> int:
-        """Run the JIT function up to event ``until`` (-1: the end); return its status code.
+        """Run the JIT function up to the event ``until``; return its status code.
 
-        Supply memory and state transitions on demand. ``width`` is the beam width; 0 is unlimited.
+        Supply memory and state transitions on demand. ``width`` is the beam width.
         """
         while True:
             status = breadth_first.advance(
@@ -362,14 +400,14 @@ class _BeamSearch:
                 self._fill_missing_steps()
             elif status == TRUNCATING:
                 # This is the last point with all configurations, so save it before any is dropped.
-                self._exact_snapshot = self._snapshot()
-                self._snapshots = [self._exact_snapshot]
+                self._exact_checkpoint = self._capture()
+                self._checkpoints = [self._exact_checkpoint]
                 scalars[TRUNCATED] = 1
             else:
                 assert status == PAUSED, "all other statuses are handled above"
                 work = WORK_QUANTUM
 
-            if scalars[EXPLORED] > self.work_max:
+            if scalars[EXPLORED] > self._work_max:
                 raise _OutOfBudget(Cause.MEMORY_LIMIT)
             if self._on_work is not None:
                 self._on_work(work)
@@ -378,20 +416,19 @@ class _BeamSearch:
 
     # -- going back
 
-    def _checkpoint(self) -> None:
+    def _save_checkpoint(self) -> None:
         """Take a checkpoint before the current event, and discard obsolete checkpoints."""
-        event = int(self._memory.scalars[EVENT])
-        while self._snapshots and self._snapshots[-1].event >= event:
-            self._snapshots.pop()
-        self._snapshots.append(self._snapshot())
+        while self._checkpoints and self._checkpoints[-1].event >= self._event:
+            self._checkpoints.pop()
+        self._checkpoints.append(self._capture())
         if not self._memory.scalars[TRUNCATED]:
-            self._snapshots = self._snapshots[-1:]
-            self._exact_snapshot = self._snapshots[0]
+            self._checkpoints = self._checkpoints[-1:]
+            self._exact_checkpoint = self._checkpoints[0]
 
-    def _snapshot(self) -> _Snapshot:
+    def _capture(self) -> _Checkpoint:
         memory = self._memory
         rows = int(memory.scalars[FRONTIER_SIZE])
-        return _Snapshot(
+        return _Checkpoint(
             event=int(memory.scalars[EVENT]),
             returned=int(memory.scalars[RETURNED]),
             frontier=memory.frontier[:rows].copy(),
@@ -399,15 +436,20 @@ class _BeamSearch:
             is_exact=not memory.scalars[TRUNCATED],
         )
 
-    def _restore(self, snapshot: _Snapshot) -> None:
+    def _restore(self, checkpoint: _Checkpoint) -> None:
         memory = self._memory
-        rows = snapshot.trail.size
-        memory.scalars[[EVENT, RETURNED, FRONTIER_SIZE]] = snapshot.event, snapshot.returned, rows
-        memory.scalars[[IN_EXPANSION, TRUNCATED]] = 0, not snapshot.is_exact
-        memory.frontier[:rows] = snapshot.frontier
-        memory.frontier_trail[:rows] = snapshot.trail
-        self._window = _new_window(self._layout, self._words)
-        breadth_first.rebuild_window(self._mode, self._layout.problem, self._window, snapshot.event)
+        rows = checkpoint.trail.size
+        memory.scalars[EVENT] = checkpoint.event
+        memory.scalars[RETURNED] = checkpoint.returned
+        memory.scalars[FRONTIER_SIZE] = rows
+        memory.scalars[IN_EXPANSION] = False
+        memory.scalars[TRUNCATED] = not checkpoint.is_exact
+        memory.frontier[:rows] = checkpoint.frontier
+        memory.frontier_trail[:rows] = checkpoint.trail
+        self._window = _new_window(self._layout, self._mask_words)
+        breadth_first.rebuild_window(
+            self._mode, self._layout.problem, self._window, checkpoint.event
+        )
 
     # -- memory
 
@@ -418,14 +460,14 @@ class _BeamSearch:
             raise _OutOfBudget(Cause.MEMORY_LIMIT)
         used = int(memory.scalars[POOL_SIZE])
         kept = int(memory.scalars[FRONTIER_SIZE])
-        larger = _with_rows(memory, min(2 * rows, max(self._budget.states_max, 1)))
+        larger = _with_empty_rows(memory, min(2 * rows, max(self._budget.states_max, 1)))
         larger.frontier[:kept] = memory.frontier[:kept]
         larger.frontier_trail[:kept] = memory.frontier_trail[:kept]
         larger.pool[:used] = memory.pool[:used]
         larger.pool_trail[:used] = memory.pool_trail[:used]
         larger.pool_flag[:used] = memory.pool_flag[:used]
         self._memory = larger
-        rehash(larger, self._words)
+        rehash(larger, self._mask_words)
 
     def _bytes_needed(self, row_count: int) -> int:
         # A row is in the frontier and in the pool, and the 40 bytes cover the other arrays per row.
@@ -433,13 +475,13 @@ class _BeamSearch:
 
     def _compact_or_grow_trails(self) -> None:
         memory = self._memory
-        snapshots = [self._exact_snapshot, *self._snapshots]
-        roots = np.concatenate([snapshot.trail for snapshot in snapshots])
+        checkpoints = [self._exact_checkpoint, *self._checkpoints]
+        roots = np.concatenate([checkpoint.trail for checkpoint in checkpoints])
         compact_trails(memory, roots)
         start = 0
-        for snapshot in snapshots:
-            snapshot.trail[:] = roots[start : start + snapshot.trail.size]
-            start += snapshot.trail.size
+        for checkpoint in checkpoints:
+            checkpoint.trail[:] = roots[start : start + checkpoint.trail.size]
+            start += checkpoint.trail.size
 
         # Double the room, unless compacting has freed more than half of it.
         size = memory.trail_op.size
@@ -458,84 +500,97 @@ class _BeamSearch:
 
     # -- answers
 
+    def _answer_for(self, status: int) -> CompiledAnswer:
+        if status == STUCK:
+            return self._counterexample()
+        order = self._trail(int(self._memory.frontier_trail[0]))
+        return CompiledOrder(order, int(self._memory.scalars[EXPLORED]))
+
+    def _undecided(self, cause: Cause) -> CompiledUndecided:
+        explored = int(self._memory.scalars[EXPLORED])
+        return CompiledUndecided(
+            cause=cause, position=self._current_position(), configurations=explored
+        )
+
     def _counterexample(self) -> CompiledCounterexample:
         memory = self._memory
         ends: dict[int, tuple[int, ...]] = {}
         for i in range(int(memory.scalars[POOL_SIZE])):
-            state = int(memory.pool[i, 0])
+            state = int(memory.pool[i, STATE])
             if state not in ends:
                 # Each order costs O(n). Only explanations need them, and those never look ahead.
-                ends[state] = () if self.look_ahead else self._trail(int(memory.pool_trail[i]))
+                ends[state] = () if self._look_ahead else self._trail(int(memory.pool_trail[i]))
         return CompiledCounterexample(
-            row=self._row_of(int(memory.scalars[EVENT])),
+            position=self._current_position(),
             returned=int(memory.scalars[RETURNED]),
             configurations=int(memory.scalars[EXPLORED]),
-            dead_ends=tuple(ends.items()),
+            dead_ends=tuple(CompiledDeadEnd(state, order) for state, order in ends.items()),
         )
 
     def _trail(self, trail: int) -> tuple[int, ...]:
         ops: list[int] = []
-        while trail >= 0:
+        while trail != EMPTY_TRAIL:
             ops.append(int(self._memory.trail_op[trail]))
             trail = int(self._memory.trail_parent[trail])
-        return tuple(self._layout.rows[ops[::-1]].tolist())
+        return tuple(self._layout.positions[ops[::-1]].tolist())
 
-    def _row_of(self, event: int) -> int:
-        return int(self._layout.rows[self._layout.problem.event_op[event]])
+    def _current_position(self) -> int:
+        """Return the position of the op whose event the search has reached."""
+        return int(self._layout.positions[self._layout.problem.event_subject[self._event]])
 
 
-def _new_window(layout: Layout, words: int) -> Window:
+def _new_window(layout: Layout, mask_words: int) -> Window:
     slots = layout.slots
     values = layout.problem.reader_offset.size
     return Window(
-        slot_op=np.full(slots, -1, dtype=np.int32),
-        preferred=np.zeros((slots, words), dtype=np.int64),
-        masks=np.zeros((4, words), dtype=np.int64),
-        lane_op=np.full(layout.lanes, -1, dtype=np.int32),
+        slot_op=np.full(slots, NO_OP, dtype=np.int32),
+        must_follow=np.zeros((slots, mask_words), dtype=np.int64),
+        masks=np.zeros((MASK_COUNT, mask_words), dtype=np.int64),
+        lane_op=np.full(layout.lanes, NO_OP, dtype=np.int32),
         lane_count=np.zeros(layout.lanes, dtype=np.int32),
-        lane_writer=np.full(layout.lanes, -1, dtype=np.int32),
-        slack=np.zeros(layout.lanes, dtype=np.int32),
+        substitute_lane=np.full(layout.lanes, NO_LANE, dtype=np.int32),
+        spare_writes=np.zeros(layout.lanes, dtype=np.int32),
         write_count=np.zeros(values, dtype=np.int32),
         read_count=np.zeros(values, dtype=np.int32),
     )
 
 
 def _new_memory(row_words: int, layout: Layout) -> Memory:
-    # The JIT function needs at least this much room for orders to expand a single row.
+    # This is an upper bound of what ``breadth_first._expand_pool`` needs to expand one row.
     trail_entries = (64 * ((layout.slots + 63) // 64) + layout.lanes + 2) ** 2
-    trails = max(_INITIAL_TRAILS, 4 * trail_entries)
+    trails = max(_INITIAL_TRAILS, _INITIAL_EXPANSIONS * trail_entries)
     return Memory(
         scalars=np.zeros(SCALAR_COUNT, dtype=np.int64),
         frontier=np.zeros((_INITIAL_ROWS, row_words), dtype=np.int64),
-        frontier_trail=np.full(_INITIAL_ROWS, -1, dtype=np.int32),
+        frontier_trail=np.full(_INITIAL_ROWS, EMPTY_TRAIL, dtype=np.int32),
         pool=np.zeros((_INITIAL_ROWS, row_words), dtype=np.int64),
-        pool_trail=np.full(_INITIAL_ROWS, -1, dtype=np.int32),
+        pool_trail=np.full(_INITIAL_ROWS, EMPTY_TRAIL, dtype=np.int32),
         pool_next=np.zeros(_INITIAL_ROWS, dtype=np.int32),
         pool_flag=np.zeros(_INITIAL_ROWS, dtype=np.uint8),
         heads=np.zeros(2 * _INITIAL_ROWS, dtype=np.int32),
         stamps=np.full(2 * _INITIAL_ROWS, -1, dtype=np.int32),
         trail_op=np.zeros(trails, dtype=np.int32),
         trail_parent=np.zeros(trails, dtype=np.int32),
-        step_keys=np.full(INITIAL_STEPS, -1, dtype=np.int64),
+        step_keys=np.full(INITIAL_STEPS, EMPTY_KEY, dtype=np.int64),
         step_values=np.zeros(INITIAL_STEPS, dtype=np.int64),
         misses=np.zeros(MISSES_MAX, dtype=np.int64),
-        scratch=np.zeros((5, row_words), dtype=np.int64),
+        scratch=np.zeros((SCRATCH_ROWS, row_words), dtype=np.int64),
     )
 
 
-def _with_rows(memory: Memory, row_count: int) -> Memory:
+def _with_empty_rows(memory: Memory, row_count: int) -> Memory:
     """Return ``memory`` with new, empty arrays that have room for ``row_count`` configurations."""
-    size = 1
-    while size < 2 * row_count:
-        size *= 2
-    width = memory.pool.shape[1]
+    buckets = 1
+    while buckets < 2 * row_count:
+        buckets *= 2
+    row_words = memory.pool.shape[1]
     return memory._replace(
-        frontier=np.zeros((row_count, width), dtype=np.int64),
-        frontier_trail=np.full(row_count, -1, dtype=np.int32),
-        pool=np.zeros((row_count, width), dtype=np.int64),
-        pool_trail=np.full(row_count, -1, dtype=np.int32),
+        frontier=np.zeros((row_count, row_words), dtype=np.int64),
+        frontier_trail=np.full(row_count, EMPTY_TRAIL, dtype=np.int32),
+        pool=np.zeros((row_count, row_words), dtype=np.int64),
+        pool_trail=np.full(row_count, EMPTY_TRAIL, dtype=np.int32),
         pool_next=np.zeros(row_count, dtype=np.int32),
         pool_flag=np.zeros(row_count, dtype=np.uint8),
-        heads=np.zeros(size, dtype=np.int32),
-        stamps=np.full(size, -1, dtype=np.int32),
+        heads=np.zeros(buckets, dtype=np.int32),
+        stamps=np.full(buckets, -1, dtype=np.int32),
     )

@@ -14,7 +14,7 @@ from __future__ import annotations
 
 from dataclasses import dataclass, replace
 from heapq import heappop, heappush
-from typing import Final
+from typing import Final, NamedTuple
 
 import numpy as np
 
@@ -23,6 +23,7 @@ from hearsay.checker.linearizability.search.compiled.problem import (
     EXPIRE,
     INVOKE,
     LANE_MEMBERS_MAX,
+    NO_OP,
     REGISTER,
     RETURN,
     Problem,
@@ -32,13 +33,25 @@ from hearsay.histories.op import FOREVER
 
 _NEVER: Final = 2**31 - 1
 """An event number later than all real ones, for an event that never comes."""
+_UNOBSERVED: Final = -1
+"""An event number earlier than all real ones, for an effect that nobody sees."""
+_ENDLESS_WRITES: Final = _NEVER
+"""A number of writes that is never reached, so rule 7 (``breadth_first.py``) does not apply."""
+_NO_GROUP: Final = -1
 _EARLY_MAX: Final = 8
 """A limit on the answered writes that straddle the start of an excerpt of the history.
 
 Such a write (or compare-and-set) took effect either before or during the excerpt (see
 ``cut_excerpt``). The search tries both cases, so each write doubles its work. If there are more
-than this, they are all treated as indeterminate instead.
+than this, they are all treated as indeterminate instead. The number is a guess.
 """
+
+
+class NeedAndPut(NamedTuple):
+    """The state that a kind of op requires, and the one that it leaves; see ``problem.py``."""
+
+    need: int
+    put: int
 
 
 @dataclass(frozen=True, slots=True)
@@ -59,7 +72,7 @@ class KnownSteps:
 class Operations:
     """The operations of one object that did not fail, as arrays, ascending by invocation.
 
-    An op's *row* is its index in the arrays that have one entry per op.
+    An op's *position* is its index in the arrays that have one entry per op.
 
     Attributes:
         kind: A number shared by ops with the same call and answer.
@@ -67,7 +80,7 @@ class Operations:
         early: True for an op that was in flight when this excerpt of a history began, and so may
             have taken effect before it.
         value_count: The number of distinct values of a register, which are numbered from 0.
-        steps: The precomputed state transitions, if any.
+        known_steps: The precomputed state transitions, if any.
     """
 
     mode: int
@@ -82,17 +95,17 @@ class Operations:
     put: Int64s
     call_id: Int32s
     value_count: int
-    steps: KnownSteps | None = None
+    known_steps: KnownSteps | None = None
 
-    def select(self, rows: Int64s) -> Operations:
+    def select(self, positions: Int64s) -> Operations:
         return replace(
             self,
-            invoked=self.invoked[rows],
-            completed=self.completed[rows],
-            early=self.early[rows],
-            process=self.process[rows],
-            kind=self.kind[rows],
-            observer=self.observer[rows],
+            invoked=self.invoked[positions],
+            completed=self.completed[positions],
+            early=self.early[positions],
+            process=self.process[positions],
+            kind=self.kind[positions],
+            observer=self.observer[positions],
         )
 
 
@@ -100,33 +113,38 @@ class Operations:
 class Layout:
     """A history, converted to the arrays (``problem``) that the breadth-first JIT function reads.
 
-    ``rows`` maps each op of ``problem`` to its index in the original ``Operations``. A
+    ``positions`` maps each op of ``problem`` to its position in the original ``Operations``. A
     configuration needs room for ``slots`` answered ops in flight, and for ``lanes`` counters, each
     for a group of equal indeterminate ops.
     """
 
     problem: Problem
-    rows: Int64s
+    positions: Int64s
     slots: int
     lanes: int
 
 
-def cut_excerpt(
-    operations: Operations, last: int, size: int, size_after: int
-) -> tuple[Int64s, Operations]:
-    """Cut a short excerpt out of the history; return its op indices and its ops.
+class ExcerptOps(NamedTuple):
+    """The ``operations`` of an excerpt, and their ``positions`` in the whole history."""
 
-    It surrounds the completion of the op with index ``last``. ``size`` is the number of invocations
-    to include before that completion, and ``size_after`` the number of completions after it. An op
-    in flight at the start is allowed to take effect before the excerpt; one in flight at the end
-    counts as indeterminate. If the excerpt has no linearization from any initial value, the whole
-    history has none.
+    positions: Int64s
+    operations: Operations
+
+
+def cut_excerpt(
+    operations: Operations, center_op: int, invocations_before: int, completions_after: int
+) -> ExcerptOps:
+    """Cut a short excerpt out of the history, around the completion of the op at ``center_op``.
+
+    An op in flight at the start is allowed to take effect before the excerpt; one in flight at the
+    end counts as indeterminate. If the excerpt has no linearization from any initial value, the
+    whole history has none.
     """
-    middle = operations.completed[last]
+    center = operations.completed[center_op]
     returns = np.sort(operations.completed[operations.completed != FOREVER])
-    end = returns[min(np.searchsorted(returns, middle) + size_after, returns.size - 1)]
-    before = np.flatnonzero(operations.invoked <= middle)
-    start = operations.invoked[before[-min(size, before.size)]]
+    end = returns[min(np.searchsorted(returns, center) + completions_after, returns.size - 1)]
+    begun = np.flatnonzero(operations.invoked <= center)
+    start = operations.invoked[begun[max(0, begun.size - invocations_before)]]
     inside = (operations.invoked >= start) & (operations.invoked <= end)
     is_answered = inside & (operations.completed <= end)
 
@@ -138,17 +156,18 @@ def cut_excerpt(
         early[:] = False
     indeterminate = (open_at_start & ~early) | (inside & ~is_answered & is_mutator)
 
-    rows = np.flatnonzero(is_answered | early | indeterminate)
-    part = operations.select(rows)
+    positions = np.flatnonzero(is_answered | early | indeterminate)
+    part = operations.select(positions)
     # An op that crosses either end of the excerpt gets its own process, to free it from process
     # order.
-    fresh = np.iinfo(np.int64).max - np.arange(rows.size)
-    return rows, replace(
+    fresh = np.iinfo(np.int64).max - np.arange(positions.size)
+    cut = replace(
         part,
-        completed=np.where(indeterminate[rows], FOREVER, part.completed),
-        early=early[rows],
-        process=np.where((indeterminate | early)[rows], fresh, part.process),
+        completed=np.where(indeterminate[positions], FOREVER, part.completed),
+        early=early[positions],
+        process=np.where((indeterminate | early)[positions], fresh, part.process),
     )
+    return ExcerptOps(positions, cut)
 
 
 def lay_out(operations: Operations, *, look_ahead: bool) -> Layout:
@@ -160,27 +179,28 @@ def lay_out(operations: Operations, *, look_ahead: bool) -> Layout:
             then be reported at an earlier op than the first one with an impossible answer.
     """
     is_answered = operations.completed != FOREVER
-    rows = np.flatnonzero(is_answered | (operations.observer == 0))
-    part = operations.select(rows)
+    positions = np.flatnonzero(is_answered | (operations.observer == 0))
+    part = operations.select(positions)
     invoked_at, returned_at = _events(part)
-    until = _observable_until(part, invoked_at, returned_at)
+    observable_until = _observable_until(part, invoked_at, returned_at)
     # An indeterminate op is left out if it is invoked too late for any op to notice its effect.
-    useful = (returned_at != _NEVER) | (invoked_at < until)
+    useful = (returned_at != _NEVER) | (invoked_at < observable_until)
     if not useful.all():
-        rows = rows[useful]
+        positions = positions[useful]
         part = part.select(np.flatnonzero(useful))
         invoked_at, returned_at = _events(part)
-        until = _observable_until(part, invoked_at, returned_at)
-    return _assemble(part, rows, invoked_at, returned_at, until, look_ahead=look_ahead)
+        observable_until = _observable_until(part, invoked_at, returned_at)
+    return _assemble(
+        part, positions, invoked_at, returned_at, observable_until, look_ahead=look_ahead
+    )
 
 
 def _observable_until(part: Operations, invoked_at: Int32s, returned_at: Int32s) -> Int32s:
     """Return for each op the last event (by number) at which its effect could be observed."""
     if part.mode != REGISTER:
         return np.full(part.kind.size, _NEVER, dtype=np.int32)
-    until = _seen_until(part, invoked_at, returned_at)
-    # An op that writes nothing has ``put == ANY`` (-1), so it gets the last entry, -1: never.
-    return until[part.put[part.kind]]
+    put = part.put[part.kind]
+    return np.where(put == ANY, _UNOBSERVED, _seen_until(part, invoked_at, returned_at)[put])
 
 
 def _events(part: Operations) -> tuple[Int32s, Int32s]:
@@ -203,102 +223,117 @@ def _tied_predecessors(part: Operations) -> Int32s:
     """Find the ops that began at the very instant at which their process's previous op ended.
 
     Timestamps alone would let the search swap the two. Return an array with the index of the
-    previous op for each such op, and -1 for all others.
+    previous op for each such op, and ``NO_OP`` for all others.
     """
-    after = np.full(part.process.size, -1, dtype=np.int32)
+    predecessor = np.full(part.process.size, NO_OP, dtype=np.int32)
     order = np.argsort(part.process, kind="stable")
     earlier, later = order[:-1], order[1:]
     tied = (part.process[earlier] == part.process[later]) & (
         part.completed[earlier] >= part.invoked[later]
     )
-    after[later[tied]] = earlier[tied]
-    return after
+    predecessor[later[tied]] = earlier[tied]
+    return predecessor
 
 
 def _assemble(
     part: Operations,
-    rows: Int64s,
+    positions: Int64s,
     invoked_at: Int32s,
     returned_at: Int32s,
-    until: Int32s,
+    observable_until: Int32s,
     *,
     look_ahead: bool,
 ) -> Layout:
-    """Build the ``Layout``; ``invoked_at``, ``returned_at`` and ``until`` are event numbers."""
-    after = _tied_predecessors(part)
-    followed = np.zeros(after.size, dtype=np.uint8)
-    followed[after[after >= 0]] = 1
-
-    # Give each answered op a slot, and each group of indeterminate ops a lane.
-    is_answered = (returned_at != _NEVER).astype(np.uint8)
-    group, member_offset, members, expiry = _groups(is_answered, part.kind, after, until)
-    answered = np.flatnonzero(is_answered)
-    lane = _allocate(invoked_at[members[member_offset[:-1]]], expiry)
-    slot = np.empty(after.size, dtype=np.int32)
-    slot[answered] = _allocate(invoked_at[answered], returned_at[answered])
-    slot[members] = lane[group[members]]
-
-    # Merge the invocations, the returns and the expiries of lanes into one list of events.
-    expiring = np.flatnonzero(expiry != _NEVER)
-    times = (invoked_at, returned_at[answered], expiry[expiring])
-    order = np.argsort(np.concatenate(times), kind="stable")
-    event_type = np.repeat([INVOKE, RETURN, EXPIRE], [array.size for array in times])[order]
-    event_op = np.concatenate((np.arange(after.size), answered, lane[expiring]))[order]
+    """Build the ``Layout``; its arrays of moments have event numbers."""
+    predecessor = _tied_predecessors(part)
+    has_successor = np.zeros(predecessor.size, dtype=np.uint8)
+    has_successor[predecessor[predecessor != NO_OP]] = 1
+    is_answered = returned_at != _NEVER
+    groups = _groups(is_answered, part.kind, predecessor, observable_until)
+    slot_or_lane, lane_of_group = _assign_slots_and_lanes(invoked_at, returned_at, groups)
+    event_type, event_subject = _merge_events(invoked_at, returned_at, groups.expiry, lane_of_group)
 
     # Only a register has the tables for rules 6 and 7 of ``breadth_first.py``.
-    prior_writes = np.full(part.kind.size, _NEVER, dtype=np.int32)
-    reader_offset = min_prior_writes = np.zeros(0, dtype=np.int32)
+    writes_by_return = np.full(part.kind.size, _ENDLESS_WRITES, dtype=np.int32)
+    reader_offset = min_writes_by_return = np.zeros(0, dtype=np.int32)
     is_unread = np.zeros(part.kind.size, dtype=np.uint8)
     if part.mode == REGISTER:
-        prior_writes, reader_offset, min_prior_writes = _look_ahead(part, invoked_at, returned_at)
+        writes_by_return, reader_offset, min_writes_by_return = _look_ahead(
+            part, invoked_at, returned_at
+        )
         is_unread = _unread_writes(part, invoked_at, returned_at)
-    # With endless writes still to come, no value is ever gone for good, so rule 7 never applies.
     if not look_ahead:
-        prior_writes[:] = _NEVER
-        min_prior_writes[:] = _NEVER
+        writes_by_return[:] = _ENDLESS_WRITES
+        min_writes_by_return[:] = _ENDLESS_WRITES
 
     problem = Problem(
-        event_type=event_type.astype(np.uint8),
-        event_op=event_op.astype(np.int32),
+        event_type=event_type,
+        event_subject=event_subject,
         kind=part.kind,
-        is_answered=is_answered,
+        is_answered=is_answered.astype(np.uint8),
         observer=part.observer,
-        slot=slot,
+        slot_or_lane=slot_or_lane,
         return_event=returned_at,
-        predecessor=after,
-        has_successor=followed,
+        predecessor=predecessor,
+        has_successor=has_successor,
         is_unread=is_unread,
-        prior_writes=prior_writes,
-        group=group,
+        writes_by_return=writes_by_return,
+        group=groups.of_op,
         need=part.need,
         put=part.put,
         call_id=part.call_id,
         reader_offset=reader_offset,
-        min_prior_writes=min_prior_writes,
-        member_offset=member_offset,
-        members=members,
+        min_writes_by_return=min_writes_by_return,
+        member_offset=groups.member_offset,
+        members=groups.members,
     )
-    slots = int(slot[group < 0].max(initial=-1)) + 1
-    lanes = int(slot[group >= 0].max(initial=-1)) + 1
-    return Layout(problem=problem, rows=rows, slots=slots, lanes=lanes)
+    slots = int(slot_or_lane[is_answered].max(initial=-1)) + 1
+    lanes = int(lane_of_group.max(initial=-1)) + 1
+    return Layout(problem=problem, positions=positions, slots=slots, lanes=lanes)
+
+
+def _assign_slots_and_lanes(
+    invoked_at: Int32s, returned_at: Int32s, groups: _Groups
+) -> tuple[Int32s, Int32s]:
+    """Return the slot or lane of each op, and the lane of each group."""
+    first_members = groups.members[groups.member_offset[:-1]]
+    lane_of_group = _allocate(invoked_at[first_members], groups.expiry)
+
+    answered = np.flatnonzero(returned_at != _NEVER)
+    slot_or_lane = np.empty(invoked_at.size, dtype=np.int32)
+    slot_or_lane[answered] = _allocate(invoked_at[answered], returned_at[answered])
+    slot_or_lane[groups.members] = lane_of_group[groups.of_op[groups.members]]
+    return slot_or_lane, lane_of_group
+
+
+def _merge_events(
+    invoked_at: Int32s, returned_at: Int32s, expiry: Int32s, lane_of_group: Int32s
+) -> tuple[UInt8s, Int32s]:
+    """Return the types and subjects of all invocations, returns and expiries, in time order."""
+    answered = np.flatnonzero(returned_at != _NEVER)
+    expiring = np.flatnonzero(expiry != _NEVER)
+    times = (invoked_at, returned_at[answered], expiry[expiring])
+    types = np.repeat([INVOKE, RETURN, EXPIRE], [array.size for array in times])
+    subjects = np.concatenate((np.arange(invoked_at.size), answered, lane_of_group[expiring]))
+    order = np.argsort(np.concatenate(times), kind="stable")
+    return types[order].astype(np.uint8), subjects[order].astype(np.int32)
 
 
 def _seen_until(part: Operations, invoked_at: Int32s, returned_at: Int32s) -> Int32s:
     """Return for each register value the last event up to which some op may still see it.
 
     Usually that is the last completion of an op that saw the value. But if 2 is seen up to event
-    90, an indeterminate "cas 1 to 2" invoked before then may have seen 1 as late as event 90. The
-    array ends with an extra -1 ("never"), so that it can also be indexed with ``ANY``, which is -1.
+    90, an indeterminate "cas 1 to 2" invoked before then may have seen 1 as late as event 90.
     """
     need, put = part.need[part.kind], part.put[part.kind]
-    until = np.full(part.value_count + 1, -1, dtype=np.int32)
+    seen_until = np.full(part.value_count, _UNOBSERVED, dtype=np.int32)
     answered = (returned_at != _NEVER) & (need != ANY)
-    np.maximum.at(until, need[answered], returned_at[answered])
+    np.maximum.at(seen_until, need[answered], returned_at[answered])
 
     # Go from latest to earliest, so that one pass usually follows a whole compare-and-set chain.
     links = np.flatnonzero((returned_at == _NEVER) & (need != ANY) & (put != ANY))[::-1]
     swaps = [(int(invoked_at[op]), int(need[op]), int(put[op])) for op in links]
-    latest: list[int] = until.tolist()
+    latest: list[int] = seen_until.tolist()
     changed = True
     while changed:
         changed = False
@@ -309,23 +344,31 @@ def _seen_until(part: Operations, invoked_at: Int32s, returned_at: Int32s) -> In
     return np.array(latest, dtype=np.int32)
 
 
-def _groups(
-    is_answered: UInt8s, kind: Int32s, after: Int32s, until: Int32s
-) -> tuple[Int32s, Int32s, Int32s, Int32s]:
-    """Group the indeterminate ops with equal calls, so that the search can count them per group.
+class _Groups(NamedTuple):
+    """The groups of indeterminate ops with equal calls.
 
-    An op that must wait for an earlier op of its process is a group of its own. Return four arrays:
-
-    1. Each op's group, or -1 for an answered op.
-    2. The offset at which each group begins in the third array.
-    3. The ops of all groups.
-    4. For each group, the number of the last invocation or completion that may observe its effect.
+    Attributes:
+        of_op: The group of each op; ``_NO_GROUP`` for an answered one.
+        member_offset: The offset at which each group begins in ``members``.
+        members: The ops of all groups.
+        expiry: For each group, the last event that may observe its effect.
     """
+
+    of_op: Int32s
+    member_offset: Int32s
+    members: Int32s
+    expiry: Int32s
+
+
+def _groups(
+    is_answered: Bools, kind: Int32s, predecessor: Int32s, observable_until: Int32s
+) -> _Groups:
+    """Group the indeterminate ops; one that must wait for its predecessor is a group of its own."""
     current: dict[int, int] = {}
     groups: list[list[int]] = []
-    for op in np.flatnonzero(is_answered == 0).tolist():
+    for op in np.flatnonzero(~is_answered).tolist():
         op_kind = int(kind[op])
-        is_tied = after[op] >= 0
+        is_tied = predecessor[op] != NO_OP
         group_id = current.get(op_kind)
         if is_tied or group_id is None or len(groups[group_id]) == LANE_MEMBERS_MAX:
             group_id = len(groups)
@@ -334,12 +377,13 @@ def _groups(
                 current[op_kind] = group_id
         groups[group_id].append(op)
 
-    group = np.full(kind.size, -1, dtype=np.int32)
+    group = np.full(kind.size, _NO_GROUP, dtype=np.int32)
     for number, ops in enumerate(groups):
         group[ops] = number
     member_offset = np.cumsum([0, *map(len, groups)], dtype=np.int32)
     members = np.array([op for ops in groups for op in ops], dtype=np.int32)
-    return group, member_offset, members, until[[ops[-1] for ops in groups]]
+    last_members = [ops[-1] for ops in groups]
+    return _Groups(group, member_offset, members, expiry=observable_until[last_members])
 
 
 def _allocate(starts: Int32s, ends: Int32s) -> Int32s:
@@ -355,13 +399,18 @@ def _allocate(starts: Int32s, ends: Int32s) -> Int32s:
     return np.array(numbers, dtype=np.int32)
 
 
-def _pair(values: Int64s, numbers: Int32s | Int64s | int) -> Int64s:
-    """Pack pairs into integers that sort by value first, so that one search serves all values.
-
-    It also lets one running minimum or maximum serve all values: over pairs that are grouped by
-    ascending value, a maximum from the left or a minimum from the right starts afresh at each.
-    """
+def _pack(values: Int64s, numbers: Int32s | Int64s | int) -> Int64s:
+    """Pack (value, number) pairs into integers that sort by value, and then by number."""
     return (values << 32) + numbers
+
+
+def _unpack(pairs: Int64s) -> tuple[Int64s, Int64s]:
+    return pairs >> 32, pairs & 0xFFFF_FFFF
+
+
+def _suffix_minima(array: Int32s | Int64s) -> Int64s:
+    """Return the minimum of each entry and all later ones: 2 1 3 gives 1 1 3."""
+    return np.minimum.accumulate(array[::-1], dtype=np.int64)[::-1]
 
 
 def _look_ahead(
@@ -371,8 +420,7 @@ def _look_ahead(
 
     It must not if a later read returned that value, and no write can restore it before that read
     completes (rule 7 in ``breadth_first.py``). Return three arrays, which ``Problem`` describes:
-    ``prior_writes``, ``reader_offset`` and ``min_prior_writes``. If the reads of 5 have 2, 1 and 3
-    prior writes, their minima are 1, 1 and 3.
+    ``writes_by_return``, ``reader_offset`` and ``min_writes_by_return``.
     """
     need, put = part.need[part.kind], part.put[part.kind]
     readers = np.flatnonzero((need != ANY) & (returned_at != _NEVER))
@@ -380,15 +428,18 @@ def _look_ahead(
     values = need[readers]
 
     # Count the writes of each reader's value that are invoked before the reader returns.
-    writes = np.sort(_pair(put, invoked_at))
-    counts = np.searchsorted(writes, _pair(values, returned_at[readers]))
-    counts -= np.searchsorted(writes, _pair(values, 0))
-    prior_writes = np.full(need.size, _NEVER, dtype=np.int32)
-    prior_writes[readers] = counts
+    writes = np.sort(_pack(put, invoked_at))
+    counts = np.searchsorted(writes, _pack(values, returned_at[readers]))
+    counts -= np.searchsorted(writes, _pack(values, 0))
+    writes_by_return = np.full(need.size, _ENDLESS_WRITES, dtype=np.int32)
+    writes_by_return[readers] = counts
 
-    minima = np.minimum.accumulate(_pair(values, counts)[::-1])[::-1] - _pair(values, 0)
+    # Pairs with a later value are larger, so each value gets minima of its own: the values 5 5 5 7
+    # with the counts 2 1 3 0 give 1 1 3 0.
+    _, minima = _unpack(_suffix_minima(_pack(values, counts)))
+    # One more offset is for the extra value of ``decide_from_any_value``, and one marks the end.
     reader_offset = np.searchsorted(values, np.arange(part.value_count + 2))
-    return prior_writes, reader_offset.astype(np.int32), minima.astype(np.int32)
+    return writes_by_return, reader_offset.astype(np.int32), minima.astype(np.int32)
 
 
 def _unread_writes(part: Operations, invoked_at: Int32s, returned_at: Int32s) -> UInt8s:
@@ -398,14 +449,23 @@ def _unread_writes(part: Operations, invoked_at: Int32s, returned_at: Int32s) ->
     can have seen A only if it began before that moment, ended after A began, and saw A's value.
     """
     need, put = part.need[part.kind], part.put[part.kind]
-    write_ends = np.append(np.where(put != ANY, returned_at, _NEVER), _NEVER)
-    earliest_end = np.minimum.accumulate(write_ends[::-1])[::-1]
-    overwritten_at = earliest_end[np.searchsorted(invoked_at, returned_at)]
+    overwritten_at = _overwritten_at(put, invoked_at, returned_at)
 
-    # Among the readers of A's value that began before that moment, find the one that ends last.
+    # Sort the ops by the value that they need, and then by invocation.  Among the readers of A's
+    # value that began before it was overwritten, find the one that ends last.
     order = np.argsort(need, kind="stable")
-    begun = np.searchsorted(_pair(need, invoked_at)[order], _pair(put, overwritten_at))
-    latest_end = np.append(-1, np.maximum.accumulate(_pair(need, returned_at)[order]))[begun]
+    begun_count = np.searchsorted(_pack(need, invoked_at)[order], _pack(put, overwritten_at))
+    running_maxima = np.maximum.accumulate(_pack(need, returned_at)[order])
+    value, end = _unpack(np.append(ANY, running_maxima)[begun_count])
+    # If A's value has no such reader, that maximum belongs to a smaller value.
+    last_reader_end = np.where(value == put, end, _UNOBSERVED)
 
     is_blind = (need == ANY) & (put != ANY) & (returned_at != _NEVER)
-    return np.array(is_blind & (latest_end < _pair(put, invoked_at)), dtype=np.uint8)
+    return np.array(is_blind & (last_reader_end < invoked_at), dtype=np.uint8)
+
+
+def _overwritten_at(put: Int64s, invoked_at: Int32s, returned_at: Int32s) -> Int64s:
+    """Return for each op the earliest completion among the writes that began after it ended."""
+    write_ends = np.append(np.where(put != ANY, returned_at, _NEVER), _NEVER)
+    first_later_op = np.searchsorted(invoked_at, returned_at)
+    return _suffix_minima(write_ends)[first_later_op]

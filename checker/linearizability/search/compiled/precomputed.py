@@ -14,7 +14,7 @@ from typing import Any
 
 import numpy as np
 
-from hearsay.checker.linearizability.search.compiled.layout import KnownSteps
+from hearsay.checker.linearizability.search.compiled.layout import KnownSteps, NeedAndPut
 from hearsay.checker.linearizability.search.compiled.problem import ANY, LOOKUP
 from hearsay.checker.models.text import Text, text_of
 from hearsay.histories.calls.call import Append, Ok, Read, Write
@@ -29,14 +29,13 @@ class Precomputed:
         initial: The number of the initial state.
         states: The states by number. A string is listed only if appends can turn it into some
             read's answer. All other strings share one number, past the end of this list.
-        pairs: One ``(need, put)`` per kind: the state it requires and the state it produces, as in
-            ``rows.step``.
+        pairs: The need and the put of each kind.
         steps: The transition table for appends, whose result depends on the state before.
     """
 
     initial: int
     states: Sequence[Any]
-    pairs: list[tuple[int, int]]
+    pairs: list[NeedAndPut]
     steps: KnownSteps
 
 
@@ -70,19 +69,19 @@ def precompute(examples: Sequence[Op], model: Text) -> Precomputed:
     return Precomputed(initial=initial, states=texts, pairs=pairs, steps=known)
 
 
-def _need_and_put(op: Op, numbers: Mapping[str, int], sink: int) -> tuple[int, int]:
+def _need_and_put(op: Op, numbers: Mapping[str, int], sink: int) -> NeedAndPut:
     match op.call:
         case Write(value=written):
-            return ANY, numbers.get(str(written), sink)
+            return NeedAndPut(ANY, numbers.get(str(written), sink))
         case Append(element=piece) if piece:
-            return ANY, LOOKUP
+            return NeedAndPut(ANY, LOOKUP)
         case Read() if isinstance(op.outcome, Ok):
             answer = _text_read(op)
             if answer is None:
-                return sink + 1, ANY  # An answer that is not a text matches no state.
-            return numbers[answer], ANY
+                return NeedAndPut(sink + 1, ANY)  # An answer that is not a text matches no state.
+            return NeedAndPut(numbers[answer], ANY)
         case _:
-            return ANY, ANY
+            return NeedAndPut(ANY, ANY)
 
 
 def _text_read(op: Op) -> str | None:

@@ -6,21 +6,28 @@ from typing import Final, NamedTuple
 
 from hearsay.histories.columns.columns import Int32s, Int64s, UInt8s
 
+# Each kind of op has a *need*, the state that it requires, and a *put*, the state that it leaves.
+# "cas 1 to 5" needs 1 and puts 5; a write needs ANY; a read puts ANY.  For a counter, the put is
+# the amount that is added, and the need is the sum afterwards.
 ANY: Final = -1
-"""In ``Problem.need``: the op fits every state.  In ``Problem.put``: it changes no state."""
+"""As a need: the op fits every state.  As a put: it changes no state."""
 LOOKUP: Final = -2
-"""A marker for "the next state depends on the current one, so look the transition up".
+"""As a put: the next state depends on the current one, so look the transition up."""
+BLOCKED: Final = -1
+"""In place of the next state: the op's answer does not fit the current one."""
 
-It stands in ``Problem.put``, the array that otherwise holds the state that an op produces.
-"""
+# The modes: how the next state is computed.
+REGISTER: Final = 0  # An op sets the state.
+COUNTER: Final = 1  # An op adds to it.
+TABLE: Final = 2  # It is looked up in a hash table; this suits any model.
 
-REGISTER: Final = 0
-COUNTER: Final = 1
-TABLE: Final = 2
-"""The JIT function mode for general models, whose state transitions are looked up in a hash table.
+# These stand for "none" in arrays of indices.
+NO_OP: Final = -1
+NO_LANE: Final = -1
+EMPTY_TRAIL: Final = -1
 
-The other modes are ``REGISTER`` (an op sets the state) and ``COUNTER`` (an op adds to it).
-"""
+UNLIMITED_WIDTH: Final = 0
+"""The beam width of a search that keeps all configurations."""
 
 # The types of events.
 INVOKE: Final = 0
@@ -47,48 +54,51 @@ class Problem(NamedTuple):
     longer affect any answer. A *reader* of a value is any answered op that saw it, even a cas.
 
     Per event (invocation, completion, or expiry of a lane), in time order:
-        event_type, event_op: The event's type and its op.  An ``EXPIRE`` event has a lane instead.
+        event_type, event_subject: The event's type, and its op or, for ``EXPIRE``, its lane.
     Per op:
         kind: A number shared by ops with the same call and answer.
         is_answered: True if it was answered.
         observer: True if it never changes the state.
-        slot: Its slot, if it was answered; else its lane.
+        slot_or_lane: Its slot, if it was answered; else its lane.
         return_event: The event at which it returns.
-        predecessor: The previous op of its process if that ended just as this one began, else -1.
+        predecessor: The previous op of its process if that ended just as this one began, else
+            ``NO_OP``.
         has_successor: True if another op has it as ``predecessor``.
         is_unread: True if it is a write whose value no op can have seen (rule 6 in
             ``breadth_first.py``).
-        prior_writes: If it saw a value, say 5: the number of writes of 5 invoked before it returns.
+        writes_by_return: If it saw a value, say 5: the number of writes of 5 that are invoked
+            before it returns.  Once that many were invoked, no new one can come in time for this
+            reader (rule 7).
         group: The number of the group of ops that share its lane, if it is indeterminate.
     Per kind:
-        need, put: The state that it requires, and the state that it produces: see ``rows.step``.
+        need, put: The state that it requires, and the state that it leaves.
         call_id: A number shared by kinds with the same call, whatever their answers.
     Per value, only for ``REGISTER``:
-        min_prior_writes: One entry per reader, in order of invocation: the minimum ``prior_writes``
-            of this reader and all later readers of the value.
-        reader_offset: The index in ``min_prior_writes`` at which the value's entries begin.
+        min_writes_by_return: One entry per reader, in order of invocation: the least
+            ``writes_by_return`` of this reader and all later readers of the value.
+        reader_offset: The index in ``min_writes_by_return`` at which the value's entries begin.
     Per group:
         member_offset: The offset of the group's ops in ``members``.
         members: The ops of all groups, each group in the order of invocation.
     """
 
     event_type: UInt8s
-    event_op: Int32s
+    event_subject: Int32s
     kind: Int32s
     is_answered: UInt8s
     observer: UInt8s
-    slot: Int32s
+    slot_or_lane: Int32s
     return_event: Int32s
     predecessor: Int32s
     has_successor: UInt8s
     is_unread: UInt8s
-    prior_writes: Int32s
+    writes_by_return: Int32s
     group: Int32s
     need: Int64s
     put: Int64s
     call_id: Int32s
     reader_offset: Int32s
-    min_prior_writes: Int32s
+    min_writes_by_return: Int32s
     member_offset: Int32s
     members: Int32s
 
@@ -100,28 +110,28 @@ class Window(NamedTuple):
     equal calls share a *lane*, a counter in a configuration.
 
     Per slot:
-        slot_op: The op, or -1.
-        preferred: A bit set of the slots whose ops have the same call and answer, but complete
+        slot_op: The op, or ``NO_OP``.
+        must_follow: A bit set of the slots whose ops have the same call and answer, but complete
             earlier. Those ops are linearized first (rule 5 in ``breadth_first.py``).
     masks: Four bit sets of slots; see ``MUTATORS``, ``OBSERVERS``, ``UNREAD`` and ``TIED`` below.
     Per lane:
-        lane_op: One of the lane's indeterminate ops, or -1 while the lane is unused.
+        lane_op: One of the lane's indeterminate ops, or ``NO_OP`` while the lane is unused.
         lane_count: The number of the lane's ops that were invoked so far.
-        lane_writer: The lane of "write 5" if this lane is "cas 1 to 5" or "write 5" itself, and
-            likewise for other values; -1 if there is no such lane.
-        slack: Scratch space for comparing two configurations.
+        substitute_lane: The lane of the plain write that can stand in for this lane's ops, or
+            ``NO_LANE``.  For both "cas 1 to 5" and "write 5", it is the lane of "write 5".
+        spare_writes: Scratch space for comparing two configurations.
     Per value, only for ``REGISTER``:
         write_count: The number of ops invoked so far that write the value.
         read_count: The number of answered ops invoked so far that must see the value.
     """
 
     slot_op: Int32s
-    preferred: Int64s
+    must_follow: Int64s
     masks: Int64s
     lane_op: Int32s
     lane_count: Int32s
-    lane_writer: Int32s
-    slack: Int32s
+    substitute_lane: Int32s
+    spare_writes: Int32s
     write_count: Int32s
     read_count: Int32s
 
@@ -141,6 +151,7 @@ TIED: Final = 3
 Such an op began at the very instant at which the previous op of its process ended. The two look
 concurrent, but must be linearized in the order in which the process made them.
 """
+MASK_COUNT: Final = 4
 
 
 class Memory(NamedTuple):
@@ -180,8 +191,18 @@ class Memory(NamedTuple):
     scratch: Int64s
 
 
+EMPTY_KEY: Final = -1
+"""An unused entry of ``Memory.step_keys``."""
+
+# The rows of ``Memory.scratch``: a successor, and the stages through which it has gone.
+NEW_ROW: Final = 0
+BEFORE_OP: Final = 1  # Only the hidden writes have been linearized (rule 6).
+BEFORE_OBSERVERS: Final = 2  # So has the op that leads to this successor.
+AFTER_OBSERVERS: Final = 3  # So have the observers that fit the new state.
+SCRATCH_ROWS: Final = 4
+
 # The values of ``Memory.pool_flag``.
-PENDING: Final = 0  # The row has not linearized the returning op yet.
+LACKS_OP: Final = 0  # The row has not linearized the returning op yet.
 GOAL: Final = 1  # The row has linearized it.
 DOMINATED: Final = 2  # The row is redundant: a row at least as good was added later.
 
@@ -200,9 +221,11 @@ MISSES: Final = 10  # Steps that the JIT function lacked.
 TRUNCATED: Final = 11  # Set if configurations were dropped, so that being stuck proves nothing.
 RETURNED: Final = 12  # Operations that have returned.
 KNOWN_STEPS: Final = 13  # Steps of the model in the table.
-DEFAULT_STATE: Final = 14  # The state after steps that are not in the table, or LOOKUP.
+DEFAULT_STATE: Final = 14  # The state after steps that are not in the table, or ASK_MODEL.
 SCALAR_COUNT: Final = 15
 """The length of ``Memory.scalars``."""
+ASK_MODEL: Final = -2
+"""As the ``DEFAULT_STATE``: the model must be asked for each step that is not in the table."""
 
 # The status codes, which say why a JIT function returned.
 FINISHED: Final = 0  # All events are explained.
@@ -212,3 +235,4 @@ STEPS_MISSING: Final = 3  # The model must be asked for the steps in ``misses``.
 PAUSED: Final = 4  # The JIT function has done the requested amount of work.
 TRAILS_FULL: Final = 5  # ``trail_op`` and ``trail_parent`` need more room.
 TRUNCATING: Final = 6  # The JIT function is about to drop configurations for the first time.
+CONTINUE: Final = 7  # An inner function has done its part, and the search goes on.

@@ -14,9 +14,13 @@ import numpy as np
 from hearsay.base.jit import inner_jit, jit
 from hearsay.checker.linearizability.search.compiled.problem import (
     ANY,
+    ASK_MODEL,
+    BLOCKED,
     COUNTER,
     DEFAULT_STATE,
     DOMINATED,
+    EMPTY_KEY,
+    EMPTY_TRAIL,
     EXPLORED,
     FRONTIER_SIZE,
     GOAL,
@@ -26,6 +30,7 @@ from hearsay.checker.linearizability.search.compiled.problem import (
     LANE_MEMBERS_MAX,
     LOOKUP,
     MISSES,
+    NO_LANE,
     POOL_SIZE,
     STAMP,
     TRAILS,
@@ -33,15 +38,22 @@ from hearsay.checker.linearizability.search.compiled.problem import (
     Problem,
     Window,
 )
-from hearsay.histories.columns.columns import Int32s, Int64s
+from hearsay.histories.columns.columns import Bools, Int32s, Int64s
 
+STATE: Final = 0
+"""The word of a row that has the state."""
+DONE_START: Final = 1
+"""The word of a row at which the mask ``done`` begins."""
+
+REDUNDANT: Final = -1
+"""The result of ``insert`` if the pool has a row that is at least as good."""
 NO_ROOM: Final = -2
 """The result of ``insert`` if the pool is full."""
-_BLOCKED: Final = -1
-"""The result of ``step`` if the op's answer does not fit the state."""
 _MISSING: Final = -2
 """The result of ``step`` if the transition is not in the table yet and the model must be asked."""
-_GUARDS: Final = -0x7FFF_7FFF_7FFF_8000
+_END_OF_BUCKET: Final = -1
+
+_GUARDS: Final = 0x8000_8000_8000_8000 - 2**64
 """A bitmask of the top bit of each 16-bit lane in a word, as a signed integer."""
 _DE_BRUIJN: Final = np.uint64(0x03F79D71B4CB0A89)
 """A constant in which every window of six bits is unique, so its top six bits reveal how far it was
@@ -76,24 +88,54 @@ def bit_of(i: int) -> int:
 
 
 @inner_jit
+def word_of(slot: int) -> int:
+    """Return the word of a multi-word bitmask that has the bit ``slot``."""
+    return slot >> 6
+
+
+@inner_jit
+def pending_start(words: int) -> int:
+    """Return where the mask ``pending`` begins in a row, if each mask has ``words`` words."""
+    return DONE_START + words
+
+
+@inner_jit
+def lanes_start(words: int) -> int:
+    return DONE_START + 2 * words
+
+
+@inner_jit
+def lane_index(words: int, lane: int) -> int:
+    """Return the word of a row that has the counter of ``lane``; each word has four."""
+    return lanes_start(words) + (lane >> 2)
+
+
+@inner_jit
+def lane_shift(lane: int) -> int:
+    """Return the bit at which the counter of ``lane`` begins in its word."""
+    return np.int64(LANE_BITS * (lane & 3))
+
+
+@inner_jit
+def used_in_lane(row: Int64s, words: int, lane: int) -> int:
+    """Return how many ops of ``lane`` have taken effect in ``row``."""
+    return (row[lane_index(words, lane)] >> lane_shift(lane)) & LANE_MEMBERS_MAX
+
+
+@inner_jit
 def step(mode: int, problem: Problem, memory: Memory, state: int, kind: int) -> int:
     """Apply an operation of this kind to ``state``, and return the next state.
 
-    Return ``_BLOCKED`` if the op's answer does not fit the state. Return ``_MISSING`` if the
+    Return ``BLOCKED`` if the op's answer does not fit the state. Return ``_MISSING`` if the
     transition is not known yet; it is then noted in ``memory.misses``, for the JIT function's
-    caller to get from the Python model.
-
-    For a register, "cas 1 to 5" has ``problem.need[kind]`` 1 and ``problem.put[kind]`` 5. A write
-    has the need ``ANY``, and a read has the put ``ANY``. A put of ``LOOKUP`` means that the next
-    state is looked up in ``memory``. If ``mode`` is ``COUNTER``, the put is added to the state, and
-    the need is compared with the new sum.
+    caller to get from the Python model. Both are negative, and no state is.
     """
     need, put = problem.need, problem.put
     if mode == COUNTER:
         total = state + put[kind]
-        return total if need[kind] == ANY or need[kind] == total else _BLOCKED
+        return total if need[kind] == ANY or need[kind] == total else BLOCKED
     if need[kind] != ANY and need[kind] != state:
-        return _BLOCKED
+        return BLOCKED
     if put[kind] != LOOKUP:
         return state if put[kind] == ANY else put[kind]
 
@@ -101,12 +143,12 @@ def step(mode: int, problem: Problem, memory: Memory, state: int, kind: int) -> 
     key = state * np.int64(need.size) + kind
     mask = memory.step_keys.size - 1
     i = hash_word(key) & mask
-    while memory.step_keys[i] != -1:
+    while memory.step_keys[i] != EMPTY_KEY:
         if memory.step_keys[i] == key:
             return memory.step_values[i]
         i = (i + 1) & mask
 
-    if memory.scalars[DEFAULT_STATE] != LOOKUP:
+    if memory.scalars[DEFAULT_STATE] != ASK_MODEL:
         return memory.scalars[DEFAULT_STATE]
     count = memory.scalars[MISSES]
     if count < memory.misses.size:
@@ -133,10 +175,10 @@ def _dominates(window: Window, better: Int64s, worse: Int64s, words: int) -> boo
     - For each indeterminate op that is still unused in ``worse``, ``better`` has an unused op that
       can do the same (see ``_has_substitutes``).
     """
-    for i in range(1 + words, 1 + 2 * words):
+    for i in range(pending_start(words), lanes_start(words)):
         if better[i] & ~worse[i]:
             return False
-    for i in range(1 + 2 * words, better.size):
+    for i in range(lanes_start(words), better.size):
         # One subtraction compares four lanes: it clears a guard bit where ``better`` used more.
         if ((worse[i] | _GUARDS) - better[i]) & _GUARDS != _GUARDS:
             return _has_substitutes(window, better, worse, words)
@@ -151,24 +193,22 @@ def _has_substitutes(window: Window, better: Int64s, worse: Int64s, words: int) 
     ``worse`` has one "cas 1 to 5" left, ``better`` needs one too, or else a spare "write 5" (rule 8
     in ``breadth_first.py``).
     """
-    # ``slack`` counts, per lane of writes, how many more ``better`` has left than ``worse``, minus
-    # the writes that must stand in for a compare-and-set to the same value.
-    slack = window.slack
-    for lane in range(slack.size):
-        slack[lane] = 0
-    for lane in range(slack.size):
-        word = 1 + 2 * words + (lane >> 2)
-        shift = np.int64(LANE_BITS * (lane & 3))
-        used_by_better = better[word] >> shift & LANE_MEMBERS_MAX
-        used_by_worse = worse[word] >> shift & LANE_MEMBERS_MAX
-        excess = used_by_better - used_by_worse
-        writer = window.lane_writer[lane]
-        if excess > 0 and writer < 0:
-            return False
-        if writer == lane or excess > 0:
-            slack[writer] -= excess
-    for lane in range(slack.size):
-        if slack[lane] < 0:
+    # For each lane of writes, count how many more ``better`` has left than ``worse``, minus those
+    # that must stand in for a compare-and-set to the same value.
+    spare_writes = window.spare_writes
+    for lane in range(spare_writes.size):
+        spare_writes[lane] = 0
+    for lane in range(spare_writes.size):
+        extra_used = used_in_lane(better, words, lane) - used_in_lane(worse, words, lane)
+        substitute = window.substitute_lane[lane]
+        if substitute == lane:  # This is a lane of writes.
+            spare_writes[lane] -= extra_used
+        elif extra_used > 0:
+            if substitute == NO_LANE:
+                return False
+            spare_writes[substitute] -= extra_used  # Each missing cas takes a write.
+    for lane in range(spare_writes.size):
+        if spare_writes[lane] < 0:
             return False
     return True
 
@@ -178,29 +218,29 @@ def insert(window: Window, memory: Memory, row: Int64s, flag: int, words: int) -
     """Add the configuration ``row`` to ``memory.pool``, unless the pool has one at least as good.
 
     Configurations that ``row`` makes redundant are marked ``DOMINATED``. Return the new index in
-    the pool, -1 if ``row`` is itself redundant, or ``NO_ROOM`` if the pool is full.
+    the pool, or else ``REDUNDANT`` or ``NO_ROOM``, which are negative.
 
     Args:
-        flag: ``GOAL`` if ``row`` has linearized the op that is now completing, else ``PENDING``.
+        flag: ``GOAL`` if ``row`` has linearized the op that is now completing, else ``LACKS_OP``.
         words: The number of 64-bit words in each bitmask of a configuration.
     """
     scalars, pool, pool_flag = memory.scalars, memory.pool, memory.pool_flag
     bucket = _bucket_of(memory, row, flag, words)
-    first = memory.heads[bucket] if memory.stamps[bucket] == scalars[STAMP] else -1
+    first = memory.heads[bucket] if memory.stamps[bucket] == scalars[STAMP] else _END_OF_BUCKET
 
     # Look in the bucket for a row that makes the new one redundant.
     i = first
-    while i != -1:
+    while i != _END_OF_BUCKET:
         same_key = pool_flag[i] == flag and _has_same_key(pool[i], row, words)
         if same_key and _dominates(window, pool[i], row, words):
-            return -1
+            return REDUNDANT
         i = memory.pool_next[i]
     if scalars[POOL_SIZE] == pool.shape[0]:
         return NO_ROOM
 
     # Mark the rows that the new one makes redundant.
     i = first
-    while i != -1:
+    while i != _END_OF_BUCKET:
         same_key = pool_flag[i] == flag and _has_same_key(pool[i], row, words)
         if same_key and _dominates(window, row, pool[i], words):
             pool_flag[i] = DOMINATED
@@ -224,20 +264,16 @@ def insert(window: Window, memory: Memory, row: Int64s, flag: int, words: int) -
 @inner_jit
 def _bucket_of(memory: Memory, row: Int64s, flag: int, words: int) -> int:
     """Return the hash bucket of the configuration ``row``; the arguments are as for ``insert``."""
-    key = row[0] * 2 + flag
-    for i in range(1, 1 + words):
+    key = row[STATE] * 2 + flag
+    for i in range(DONE_START, pending_start(words)):
         key = hash_word(key) ^ row[i]
     return hash_word(key) & (memory.heads.size - 1)
 
 
 @inner_jit
 def _has_same_key(one: Int64s, other: Int64s, words: int) -> bool:
-    """Return whether two configurations agree on the state and on the answered writes done.
-
-    The state is word 0. The next ``words`` words have a bit for each answered op in flight that may
-    change the state; the bit is set once the op is linearized.
-    """
-    for i in range(1 + words):
+    """Return whether two configurations agree on the state, and on the mask ``done``."""
+    for i in range(pending_start(words)):
         if one[i] != other[i]:
             return False
     return True
@@ -251,8 +287,8 @@ def rehash(memory: Memory, words: int) -> None:
         if memory.pool_flag[i] == DOMINATED:
             continue
         bucket = _bucket_of(memory, memory.pool[i], memory.pool_flag[i], words)
-        known = memory.stamps[bucket] == scalars[STAMP]
-        memory.pool_next[i] = memory.heads[bucket] if known else -1
+        is_current = memory.stamps[bucket] == scalars[STAMP]
+        memory.pool_next[i] = memory.heads[bucket] if is_current else _END_OF_BUCKET
         memory.heads[bucket] = i
         memory.stamps[bucket] = scalars[STAMP]
 
@@ -263,7 +299,7 @@ def insert_steps(memory: Memory, keys: Int64s, values: Int64s) -> None:
     mask = memory.step_keys.size - 1
     for number in range(keys.size):
         i = hash_word(keys[number]) & mask
-        while memory.step_keys[i] != -1 and memory.step_keys[i] != keys[number]:
+        while memory.step_keys[i] != EMPTY_KEY and memory.step_keys[i] != keys[number]:
             i = (i + 1) & mask
         memory.step_keys[i] = keys[number]
         memory.step_values[i] = values[number]
@@ -278,17 +314,17 @@ def compact_trails(memory: Memory, roots: Int32s) -> None:
     """
     scalars = memory.scalars
     count = scalars[TRAILS]
-    # The extra entry is for trail -1, the empty order: it must stay -1.
-    new_index = np.full(count + 1, -1, dtype=np.int32)
-    _mark_all(memory, new_index, roots)
+    in_use = np.zeros(count, dtype=np.bool_)
+    _mark_all(memory, in_use, roots)
 
+    # The extra, last entry is what ``EMPTY_TRAIL`` (-1) selects, so that it maps to itself.
+    new_index = np.full(count + 1, EMPTY_TRAIL, dtype=np.int32)
     # Move the marked entries to the front. A parent precedes its children, so it has moved already.
     kept = 0
     for i in range(count):
-        if new_index[i] >= 0:
+        if in_use[i]:
             memory.trail_op[kept] = memory.trail_op[i]
-            parent = memory.trail_parent[i]
-            memory.trail_parent[kept] = new_index[parent] if parent >= 0 else -1
+            memory.trail_parent[kept] = new_index[memory.trail_parent[i]]
             new_index[i] = kept
             kept += 1
 
@@ -303,27 +339,23 @@ def compact_trails(memory: Memory, roots: Int32s) -> None:
 
 
 @inner_jit
-def _mark_all(memory: Memory, new_index: Int32s, roots: Int32s) -> None:
+def _mark_all(memory: Memory, in_use: Bools, roots: Int32s) -> None:
     """Mark the linearizations of all current configurations, and those that end at ``roots``."""
     scalars = memory.scalars
     for i in range(scalars[FRONTIER_SIZE]):
-        _mark(memory, new_index, memory.frontier_trail[i])
+        _mark(memory, in_use, memory.frontier_trail[i])
     if scalars[IN_EXPANSION]:
         for i in range(scalars[POOL_SIZE]):
-            _mark(memory, new_index, memory.pool_trail[i])
+            _mark(memory, in_use, memory.pool_trail[i])
     for i in range(roots.size):
-        _mark(memory, new_index, roots[i])
+        _mark(memory, in_use, roots[i])
 
 
 @inner_jit
-def _mark(memory: Memory, new_index: Int32s, trail: int) -> None:
-    """Mark one linked list of ops as in use: the mark phase of ``compact_trails``.
-
-    Follow ``memory.trail_parent`` from the index ``trail``, and set ``new_index[i]`` to 0 for each
-    index i on the way. Unmarked indices have -1.
-    """
-    while trail >= 0 and new_index[trail] < 0:
-        new_index[trail] = 0
+def _mark(memory: Memory, in_use: Bools, trail: int) -> None:
+    """Mark the entries of the linearization that ends at ``trail``."""
+    while trail != EMPTY_TRAIL and not in_use[trail]:
+        in_use[trail] = True
         trail = memory.trail_parent[trail]
 
 

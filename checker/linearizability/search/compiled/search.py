@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 from dataclasses import replace
-from functools import cache
-from typing import Final, Generic, assert_never
+from functools import cached_property
+from typing import Any, Final, Generic, assert_never
 
 import numpy as np
 
@@ -19,20 +19,25 @@ from hearsay.checker.linearizability.answer import (
     Undecided,
 )
 from hearsay.checker.linearizability.search.compiled.answer import (
+    CompiledAnswer,
     CompiledCounterexample,
     CompiledOrder,
+    CompiledUndecided,
 )
 from hearsay.checker.linearizability.search.compiled.encode import Encoded, encode
 from hearsay.checker.linearizability.search.compiled.engine import decide, decide_from_any_value
-from hearsay.checker.linearizability.search.compiled.layout import Operations
+from hearsay.checker.linearizability.search.compiled.layout import ExcerptOps
 from hearsay.checker.linearizability.search.compiled.steps import MODEL_STEP_COST
 from hearsay.checker.linearizability.search.depth_first import DepthFirstSearch
 from hearsay.checker.verdicts.causes import Cause
 from hearsay.histories.calls.call import Indeterminate, Ok
-from hearsay.histories.columns.columns import Int64s
 from hearsay.histories.op import FOREVER, Op, replace_fields
 
 _INDETERMINATE: Final = Indeterminate("in flight at the start or end of the interval shown")
+
+_DEPTH_FIRST_SHARE: Final = 0.5
+"""The depth-first search, which runs beside the compiled one, gets this share of the
+configurations; a guess."""
 
 
 def search_compiled(
@@ -46,37 +51,44 @@ def search_compiled(
     is the first completion that nothing explains.
     """
     encoded = encode(ops, model)
-    take_turn = _DepthFirstTurns(ops, model, budget).take if looks_ahead else None
+    if not looks_ahead:
+        answer = decide(encoded.operations, budget, step=encoded.step_cache, look_ahead=False)
+        return _decode(answer, encoded, model)
+
+    # The depth-first search gets turns through a callback.  If it finds the answer first, it
+    # raises that, to end the compiled search.
+    take_turn = _DepthFirstTurns(ops, model, budget).search_or_raise_answer
     try:
-        answer = decide(
-            encoded.operations,
-            budget,
-            step=encoded.steps,
-            look_ahead=looks_ahead,
-            on_work=take_turn,
-        )
-        if take_turn and isinstance(answer, Undecided) and answer.cause is Cause.MEMORY_LIMIT:
+        answer = decide(encoded.operations, budget, step=encoded.step_cache, on_work=take_turn)
+        if isinstance(answer, CompiledUndecided) and answer.cause is Cause.MEMORY_LIMIT:
             # The depth-first search gets a last turn, because it may still have room.
             take_turn(MODEL_STEP_COST * budget.states_max)
     except _DecidedDepthFirst as decided:
         return decided.answer
+    return _decode(answer, encoded, model)
 
+
+def _decode(
+    answer: CompiledAnswer, encoded: Encoded[State], model: Model[State]
+) -> Answer[SearchCounterexample]:
+    """Replace the positions and numbers in ``answer`` by ops and states."""
     match answer:
-        case CompiledOrder(rows=rows):
-            return Linearizable([encoded.ops[row] for row in rows], answer.configurations)
-        case CompiledCounterexample(row=row, returned=returned, excerpt=excerpt):
-            op = encoded.ops[row]
+        case CompiledOrder(positions=positions):
+            return Linearizable([encoded.ops[at] for at in positions], answer.configurations)
+        case CompiledCounterexample(position=position, returned=returned, excerpt=excerpt):
+            op = encoded.ops[position]
             printable = _with_printable_ends(encoded, answer)
             return SearchCounterexample(
                 op=op,
                 explained=returned,
                 dead_ends=_dead_ends(encoded, model, op, printable),
-                excerpt=None if excerpt is None else CompiledExcerpt(encoded, model, *excerpt),
+                excerpt=None if excerpt is None else CompiledExcerpt(encoded, model, excerpt),
                 has_all_dead_ends=printable.has_all_dead_ends,
                 configurations=answer.configurations,
             )
-        case Undecided(op_index=row):
-            return replace(answer, op_index=encoded.ops[row].index)
+        case CompiledUndecided(cause=cause, position=position):
+            index = encoded.ops[position].index
+            return Undecided(cause=cause, op_index=index, configurations=answer.configurations)
         case _:
             assert_never(answer)
 
@@ -87,22 +99,30 @@ class _DecidedDepthFirst(Exception):
 
 
 class _DepthFirstTurns:
-    """Lets the depth-first search take turns with the compiled one, which can lose its way.
+    """Lets a depth-first search take turns with the compiled one.
 
-    That happens where many states are possible for long, and any of them would do. The search that
-    prefers early returns has failed already, so this one prefers early invocations.
+    It helps where the compiled search keeps many states for long, of which any would do.
+    ``engines.py`` has already tried the depth-first search that prefers early returns, so this one
+    prefers early invocations.
     """
 
-    def __init__(self, ops: Sequence[Op], model: Model[State], budget: Budget) -> None:
-        self._search = cache(lambda: DepthFirstSearch(ops, model, by_invocation=True))
-        self._budget = budget.with_states_max(budget.states_max // 2)  # Both keep theirs at once.
-        self._states_max = -len(ops)  # Setting it up costs about one configuration for each op.
+    def __init__(self, ops: Sequence[Op], model: Model[Any], budget: Budget) -> None:
+        self._ops = ops
+        self._model = model
+        self._budget = budget.with_states_max(int(_DEPTH_FIRST_SHARE * budget.states_max))
+        self._earned_states = 0
 
-    def take(self, work: int) -> None:
+    @cached_property
+    def _search(self) -> DepthFirstSearch:
+        return DepthFirstSearch(self._ops, self._model, by_invocation=True)
+
+    def search_or_raise_answer(self, work: int) -> None:
         """Search for about as long as ``work`` took; raise ``_DecidedDepthFirst`` on success."""
-        self._states_max += work // MODEL_STEP_COST
-        if self._states_max > 0:
-            answer = self._search().run(self._budget.with_states_max(self._states_max))
+        self._earned_states += work // MODEL_STEP_COST
+        setup_cost = len(self._ops)  # That is about one configuration for each op.
+        if self._earned_states > setup_cost:
+            budget = self._budget.with_states_max(self._earned_states - setup_cost)
+            answer = self._search.run(budget)
             if not isinstance(answer, Undecided):
                 raise _DecidedDepthFirst(answer)
 
@@ -113,37 +133,28 @@ class CompiledExcerpt(Generic[State]):
     This is the compiled search's implementation of ``Excerpt``.
     """
 
-    def __init__(
-        self,
-        encoded: Encoded[State],
-        model: Model[State],
-        rows: Int64s,
-        part: Operations,
-    ) -> None:
+    def __init__(self, encoded: Encoded[State], model: Model[State], excerpt: ExcerptOps) -> None:
         self._encoded = encoded
         self._model = model
-        self._rows = rows
-        self._part = part
+        self._operations = excerpt.operations
+        self._original_ops = [encoded.ops[at] for at in excerpt.positions.tolist()]
         self.gave_up = False
-        indeterminate = (part.completed == FOREVER).tolist()
+        ends = excerpt.operations.completed.tolist()
         self.ops = [
-            replace_fields(op, outcome=_INDETERMINATE, completed=FOREVER) if is_open else op
-            for op, is_open in zip(self._original(range(rows.size)), indeterminate, strict=True)
+            replace_fields(op, outcome=_INDETERMINATE, completed=FOREVER) if end == FOREVER else op
+            for op, end in zip(self._original_ops, ends, strict=True)
         ]
-
-    def _original(self, positions: Sequence[int]) -> list[Op]:
-        return [self._encoded.ops[self._rows[i]] for i in positions]
 
     def counterexample(
         self, positions: Sequence[int], budget: Budget
     ) -> SearchCounterexample | None:
-        part = self._part.select(np.array(positions, dtype=np.int64))
+        part = self._operations.select(np.array(positions, dtype=np.int64))
         answer = decide_from_any_value(part, budget, look_ahead=False)
-        if isinstance(answer, Undecided):
+        if isinstance(answer, CompiledUndecided):
             self.gave_up = True
         if not isinstance(answer, CompiledCounterexample):
             return None
-        op = self._original(positions)[answer.row]
+        op = self._original_ops[positions[answer.position]]
         printable = _with_printable_ends(self._encoded, answer)
         return SearchCounterexample(
             op=op,
@@ -163,7 +174,7 @@ def _with_printable_ends(
     """
     if encoded.states is None:
         return counterexample
-    printable = tuple(end for end in counterexample.dead_ends if end[0] < len(encoded.states))
+    printable = tuple(end for end in counterexample.dead_ends if end.state < len(encoded.states))
     all_ends = counterexample.has_all_dead_ends and len(printable) == len(counterexample.dead_ends)
     return replace(counterexample, dead_ends=printable, has_all_dead_ends=all_ends)
 
@@ -184,7 +195,7 @@ def _dead_ends(
                 DeadEnd(
                     state=model.describe(state),
                     reason=after.reason,
-                    order=tuple(encoded.ops[row].index for row in order),
+                    order=tuple(encoded.ops[at].index for at in order),
                     answer=after.answer,
                 )
             )

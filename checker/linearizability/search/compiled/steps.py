@@ -9,9 +9,10 @@ import numpy as np
 
 from hearsay.checker.linearizability.search.compiled.layout import KnownSteps
 from hearsay.checker.linearizability.search.compiled.problem import (
+    ASK_MODEL,
     DEFAULT_STATE,
+    EMPTY_KEY,
     KNOWN_STEPS,
-    LOOKUP,
     MISSES,
     Memory,
 )
@@ -19,10 +20,17 @@ from hearsay.checker.linearizability.search.compiled.rows import insert_steps
 from hearsay.histories.columns.columns import Int64s
 
 Transition: TypeAlias = Callable[[int, int], int]
-"""Maps (state, kind of op) to the next state, all as numbers; -1 if the answer does not fit."""
+"""Maps (state, kind of op) to the next state, all as numbers, or to ``BLOCKED``."""
 
+# These numbers are guesses.
 INITIAL_STEPS: Final = 1 << 12
+"""The hash table of steps begins with this many entries."""
+_ENTRIES_PER_STEP_MIN: Final = 2
+"""The table grows when it is half full."""
+_GROWTH_FACTOR: Final = 4
+"""It then gets at least this many times as large."""
 MISSES_MAX: Final = 1 << 12
+"""The JIT function asks the model for at most this many steps at a time."""
 MODEL_STEP_COST: Final = 50
 """Compiled code tries about this many configurations in the time of one call of the model."""
 
@@ -50,7 +58,7 @@ def add_known_steps(memory: Memory, known: KnownSteps | None) -> Memory:
 
     If ``known`` is None, the JIT function will instead ask for each transition when it needs it.
     """
-    memory.scalars[DEFAULT_STATE] = LOOKUP if known is None else known.default
+    memory.scalars[DEFAULT_STATE] = ASK_MODEL if known is None else known.default
     return memory if known is None else _add_steps(memory, known.keys, known.values)
 
 
@@ -60,17 +68,17 @@ def _add_steps(memory: Memory, keys: Int64s, values: Int64s) -> Memory:
     Each key encodes a state and a kind of op, and its value is the next state.
     """
     memory.scalars[KNOWN_STEPS] += keys.size
-    needed = 2 * int(memory.scalars[KNOWN_STEPS])
+    needed = _ENTRIES_PER_STEP_MIN * int(memory.scalars[KNOWN_STEPS])
     if needed > memory.step_keys.size:
-        size = 4 * memory.step_keys.size
+        size = _GROWTH_FACTOR * memory.step_keys.size
         while needed > size:
             size *= 2
         old = memory
         memory = memory._replace(
-            step_keys=np.full(size, -1, dtype=np.int64),
+            step_keys=np.full(size, EMPTY_KEY, dtype=np.int64),
             step_values=np.zeros(size, dtype=np.int64),
         )
-        known = old.step_keys >= 0
+        known = old.step_keys != EMPTY_KEY
         insert_steps(memory, old.step_keys[known], old.step_values[known])
     insert_steps(memory, keys, values)
     return memory
