@@ -18,9 +18,11 @@ from __future__ import annotations
 from bisect import bisect_right
 from collections import deque
 from collections.abc import Iterable, Iterator, Mapping, Sequence
-from itertools import chain, islice
+from itertools import chain
 from operator import attrgetter
 from typing import Final
+
+from msgspec import Struct
 
 from hearsay.checker.linearizability.answer import Linearizable, Undecided
 from hearsay.checker.linearizability.near_linear.base import (
@@ -43,6 +45,13 @@ _STALE: Final = "the read misses an earlier, completed update that nothing had o
 
 _INITIAL: Final = -1
 """Stands for the initial text where the index of a write or append is expected."""
+
+
+class _Sighting(Struct, gc=False):
+    """A ``read`` shows an appended string, which ends at the position ``end`` of its answer."""
+
+    read: Op
+    end: int
 
 
 def decide_text(ops: Sequence[Op], initial: str) -> Decision:
@@ -95,21 +104,24 @@ class _TextHistory:
         self._append_lengths = sorted(set(map(len, self._appends)))
         self._source: dict[int, int] = {}
         """Maps a read, or an append that a read shows, to the op whose result it found."""
-        self._shown: dict[int, tuple[Op, int]] = {}
-        """Maps an append to the first read that shows it, and to where it ends in that answer."""
+        self._first_sighting: dict[int, _Sighting] = {}
+        """Maps an append to the first read that shows it."""
         self._has_guessed = False
 
     def decide(self) -> Decision:
-        # If an append is empty, or may produce the initial text again, reads do not reveal it.
-        if not any(map(self._initial.endswith, self._appends)):
+        if not self._may_have_invisible_append():
             answer = self._decide_as_register()
             if isinstance(answer, Linearizable) or not self._has_guessed:
                 return answer
         return self._find_stale_read() or _AMBIGUOUS
 
+    def _may_have_invisible_append(self) -> bool:
+        """Return whether an append is empty, or may produce the initial text again."""
+        return any(map(self._initial.endswith, self._appends))
+
     def _decide_as_register(self) -> Decision:
         for read in self._reads:
-            if violation := self._derive(read):
+            if violation := self._record_sources_of(read):
                 return violation
         accesses = [
             Access(op, self._source.get(index), None if type(op.call) is Read else index)
@@ -119,54 +131,58 @@ class _TextHistory:
         if not isinstance(answer, PatternCounterexample):
             return answer
         # Only the reads show which text each append extended.
-        reads = [self._shown[op.index][0] for op in answer.evidence if op.index in self._shown]
+        reads = [
+            self._first_sighting[op.index].read
+            for op in answer.evidence
+            if op.index in self._first_sighting
+        ]
         context = self._with_sources([*answer.evidence, *reads])
         return counterexample_of(answer.culprits, answer.hint, context)
 
-    def _derive(self, read: Op) -> PatternCounterexample | None:
+    def _record_sources_of(self, read: Op) -> PatternCounterexample | None:
         """Record which write and appends produced the answer of ``read``, from the last one back.
 
         Return a counterexample if nothing can produce it, or if it contradicts another read.
         """
         text = self._strings[read.index]
-        later, end = read.index, len(text)
-        possible: dict[int, bool] = {}
-        while (source := self._choose_producer(read, end, possible)) is not None:
-            self._source[later] = source
+        consumer, end = read.index, len(text)
+        producible: dict[int, bool] = {}
+        while (source := self._choose_producer(read, end, producible)) is not None:
+            self._source[consumer] = source
             if source == _INITIAL or type(self._ops[source].call) is Write:
                 return None
-            if source in self._shown:
+            if source in self._first_sighting:
                 if self._has_produced(source, text, end):
                     return None
-                culprits = [self._shown[source][0], read]
+                culprits = [self._first_sighting[source].read, read]
                 context = [*self._with_sources(culprits), *self._parts_of(read)]
                 return counterexample_of(culprits, _DIVERGED, context)
-            self._shown[source] = read, end
-            later, end = source, end - len(self._strings[source])
+            self._first_sighting[source] = _Sighting(read, end)
+            consumer, end = source, end - len(self._strings[source])
         return counterexample_of([read], _UNWRITTEN, self._with_sources([read]))
 
-    def _choose_producer(self, read: Op, end: int, possible: dict[int, bool]) -> int | None:
+    def _choose_producer(self, read: Op, end: int, producible: dict[int, bool]) -> int | None:
         """Return the index of an op whose result can be this prefix of the answer of ``read``."""
         text = self._strings[read.index]
         is_initial, writes = self._is_initial(text, end), self._writes_of(text, end)
         pieces = self._last_pieces(text, end)
-        if is_initial or writes or len(pieces) > 1:
+        is_ambiguous = is_initial or len(writes) > 0 or len(pieces) > 1
+        if is_ambiguous:
             # "5,12," ends with "2," as well as with "12,", but nothing can produce "5,1".
             pieces = [
-                piece for piece in pieces if self._is_possible(text, end - len(piece), possible)
+                piece for piece in pieces if self._is_producible(text, end - len(piece), producible)
             ]
+        # There is one group of candidates for each string that was written or appended.
         groups = [ops for ops in (writes, *map(self._appends.get, pieces)) if ops]
         if not groups:
             return _INITIAL if is_initial else None
-        if not is_initial and len(groups) == len(groups[0]) == 1:
+        has_one_candidate = not is_initial and len(groups) == 1 and len(groups[0]) == 1
+        if has_one_candidate:
             return groups[0][0].index
 
-        # There are several candidates. Guess the one that began last before the read ended.
         self._has_guessed = True
-        in_time = (op for ops in groups for op in islice(_begun_by(read.completed, ops), 1))
-        latest = max(in_time, key=attrgetter("invoked", "index"), default=None)
-        if latest is not None:
-            return latest.index
+        if guess := _last_begun_by(read.completed, groups):
+            return guess.index
         return _INITIAL if is_initial else None
 
     def _is_initial(self, text: str, end: int) -> bool:
@@ -185,35 +201,35 @@ class _TextHistory:
 
     def _has_produced(self, append: int, text: str, end: int) -> bool:
         """Return whether a read has shown that the prefix is the result of this append."""
-        if append not in self._shown:
+        if append not in self._first_sighting:
             return False
-        read, shown_end = self._shown[append]
-        return shown_end == end and self._strings[read.index].startswith(text[:end])
+        sighting = self._first_sighting[append]
+        return sighting.end == end and self._strings[sighting.read.index].startswith(text[:end])
 
-    def _is_possible(self, text: str, end: int, possible: dict[int, bool]) -> bool:
+    def _is_producible(self, text: str, end: int, producible: dict[int, bool]) -> bool:
         """Return whether zero or more appends turn the initial or a written text into the prefix.
 
-        ``possible`` keeps the answers for the prefixes of ``text``, by their lengths.
+        ``producible`` keeps the answers for the prefixes of ``text``, by their lengths.
         """
         pending = [end]  # This is a depth-first search of ever shorter prefixes, with a stack.
-        while end not in possible:
+        while end not in producible:
             top = pending[-1]
             pieces = self._last_pieces(text, top)
             shorter = [top - len(piece) for piece in pieces]
-            if (
-                any(map(possible.get, shorter))
-                or self._is_initial(text, top)
-                or self._writes_of(text, top)
-                or any(
-                    self._has_produced(self._appends[piece][0].index, text, top) for piece in pieces
-                )
-            ):
-                possible[pending.pop()] = True
-            elif unknown := [length for length in shorter if length not in possible]:
+            if any(map(producible.get, shorter)) or self._is_known_text(text, top, pieces):
+                producible[pending.pop()] = True
+            elif unknown := [length for length in shorter if length not in producible]:
                 pending.append(unknown[-1])
             else:
-                possible[pending.pop()] = False
-        return possible[end]
+                producible[pending.pop()] = False
+        return producible[end]
+
+    def _is_known_text(self, text: str, end: int, last_pieces: Iterable[str]) -> bool:
+        """Return whether the prefix is the initial text, a written one, or an append's result."""
+        if self._is_initial(text, end) or self._writes_of(text, end):
+            return True
+        appends = (self._appends[piece][0] for piece in last_pieces)
+        return any(self._has_produced(append.index, text, end) for append in appends)
 
     def _with_sources(self, ops: Iterable[Op]) -> Iterable[Op]:
         """Return ``ops``, and the updates that are known to have produced what they found."""
@@ -230,9 +246,9 @@ class _TextHistory:
         text = self._strings[read.index]
         pieces = {piece for end in range(len(text) + 1) for piece in self._last_pieces(text, end)}
         appends = [op for piece in pieces for op in self._appends[piece]]
-        return [*chain(*self._starts_of(text)), *appends]
+        return [*chain(*self._writes_of_prefixes(text)), *appends]
 
-    def _starts_of(self, text: str) -> list[Sequence[Op]]:
+    def _writes_of_prefixes(self, text: str) -> list[Sequence[Op]]:
         """Return the writes of each string with which ``text`` begins."""
         return [self._writes_of(text, end) for end in self._write_lengths if end <= len(text)]
 
@@ -243,20 +259,31 @@ class _TextHistory:
         answer begins with the value of that write.
         """
         ending = deque(sorted(self._updates, key=completion))
-        newest = _INITIAL  # The update that began last, among those that ended before the read.
+        newest: Op | None = None  # Of the updates that ended before the read, the last to begin.
         for read in self._reads:
             while ending and ending[0].completed < read.invoked:
-                newest = max(newest, ending.popleft().index)
+                update = ending.popleft()
+                if newest is None or update.index > newest.index:
+                    newest = update
             text = self._strings[read.index]
-            if newest == _INITIAL or self._strings[newest] in text:
+            if newest is None or self._strings[newest.index] in text:
                 continue
 
-            missed = self._ops[newest]
-            starts = (op for ops in self._starts_of(text) for op in _begun_by(read.completed, ops))
-            if all(write.completed < missed.invoked for write in starts):
+            overwriters = (
+                op
+                for ops in self._writes_of_prefixes(text)
+                for op in _begun_by(read.completed, ops)
+            )
+            if all(write.completed < newest.invoked for write in overwriters):
                 parts = (op for op in self._parts_of(read) if op.invoked <= read.completed)
-                return counterexample_of([read, missed], _STALE, parts)
+                return counterexample_of([read, newest], _STALE, parts)
         return None
+
+
+def _last_begun_by(moment: int, groups: Iterable[Sequence[Op]]) -> Op | None:
+    """Return the op that began last by ``moment``; each group is in order of invocation."""
+    last_of_groups = (next(_begun_by(moment, ops), None) for ops in groups)
+    return max(filter(None, last_of_groups), key=attrgetter("invoked", "index"), default=None)
 
 
 def _begun_by(moment: int, ops: Sequence[Op]) -> Iterator[Op]:

@@ -36,18 +36,19 @@ def break_ties(ops: Sequence[Op]) -> list[Op]:
     process's previous op ended. As a side effect, it then also follows the ops of other processes
     that ended at that moment.
     """
-    steps = 2 * len(ops)
+    steps_per_moment = 2 * len(ops)  # Enough even if one process makes all ops at one moment.
     free_at: dict[ProcessId, int] = {}
     spans: list[tuple[int, int]] = []
     for op in ops:
-        begin = op.invoked * steps
+        begin = op.invoked * steps_per_moment
         begin = max(begin, free_at.get(op.process, begin))
-        end = max(begin, op.completed * steps) + 1
+        end = max(begin, op.completed * steps_per_moment) + 1
         free_at[op.process] = end + 1
         spans.append((begin, end))
     # Ranks stay below FOREVER, which the multiplied times need not.
     rank = {time: at for at, time in enumerate(sorted(chain.from_iterable(spans)), start=1)}
-    rank[FOREVER * steps + 1] = FOREVER
+    indeterminate_end = FOREVER * steps_per_moment + 1
+    rank[indeterminate_end] = FOREVER
     moved = (
         replace_fields(op, invoked=rank[begin], completed=rank[end])
         for op, (begin, end) in zip(ops, spans, strict=True)
