@@ -61,7 +61,11 @@ class Excerpt(Protocol):
 
     @property
     def ops(self) -> Sequence[Op]:
-        """Return the ops by index; one that may fall outside the interval is made indeterminate."""
+        """Return the ops in the order of their indices.
+
+        An op that overlaps an end of the interval may have taken effect outside it, so its outcome
+        is made indeterminate.
+        """
         ...
 
     @property
@@ -72,7 +76,10 @@ class Excerpt(Protocol):
     def counterexample(
         self, positions: Sequence[int], budget: Budget
     ) -> SearchCounterexample | None:
-        """Try to prove that ``self.ops`` at these sorted positions are not linearizable."""
+        """Try to prove that some ops are not linearizable.
+
+        ``positions`` are their positions in ``self.ops``, in ascending order.
+        """
         ...
 
 
@@ -105,13 +112,13 @@ class Undecided:
     Attributes:
         reason: A sentence that says why the engine cannot check the history.
         cause: The budget that ran out, if one did.
-        op_index: The index (or row) of the operation at whose completion the search gave up.
+        op_index: The index of the operation at whose completion a search gave up, if one ran.
         configurations: Number of configurations that the search had explored by then.
     """
 
     reason: str = ""
     cause: Cause = Cause.INCOMPLETE_EVIDENCE
-    op_index: int = -1
+    op_index: int | None = None
     configurations: int = 0
 
 

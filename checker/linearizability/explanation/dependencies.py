@@ -20,11 +20,14 @@ from __future__ import annotations
 from bisect import bisect_left, bisect_right
 from collections.abc import Container, Hashable, Iterable, Iterator, Sequence
 from dataclasses import dataclass, field
+from operator import attrgetter
 from typing import Final
+
+from msgspec import Struct
 
 from hearsay.base.units import Nanos
 from hearsay.checker.interface.model import ElementModel, Model, State, ValueModel, is_value_model
-from hearsay.checker.models.locks import FencedMutex, OwnedMutex, ReentrantMutex, Semaphore
+from hearsay.checker.models.locks import FencedMutex, Mutex, OwnedMutex, ReentrantMutex, Semaphore
 from hearsay.checker.models.text import Text, text_of
 from hearsay.histories.calls.call import Acquire, Append, Failed, Ok, Read, Release, Write
 from hearsay.histories.calls.values import value_key
@@ -40,7 +43,7 @@ def dependencies(ops: Sequence[Op], model: Model[State]) -> list[list[int]]:
     or piece of text. An op that needs an element depends on the element's node, which in turn
     depends on the ops that added or removed the element.
     """
-    if isinstance(model, OwnedMutex) and (type(model) is OwnedMutex or _all_alternate(ops)):
+    if _has_independent_holds(ops, model):
         return _by_lock_hold(ops)
     if is_value_model(model):
         sources = SourceIndex(ops, model)
@@ -49,9 +52,14 @@ def dependencies(ops: Sequence[Op], model: Model[State]) -> list[list[int]]:
         return _by_element(ops, model)
     if isinstance(model, Text):
         return _by_substring(ops, model.initial)
-    if isinstance(model, ReentrantMutex | FencedMutex | Semaphore):
-        return _by_lock_hold(ops)
     return _all_mutators(ops, model)
+
+
+def _has_independent_holds(ops: Sequence[Op], model: Model[State]) -> bool:
+    """Return whether ``model`` is a lock, and each owner releases only what it has acquired."""
+    if isinstance(model, Mutex):  # Anybody may release it.
+        return _all_alternate(ops)
+    return isinstance(model, OwnedMutex | ReentrantMutex | FencedMutex | Semaphore)
 
 
 def _by_element(ops: Sequence[Op], model: ElementModel) -> list[list[int]]:
@@ -61,22 +69,24 @@ def _by_element(ops: Sequence[Op], model: ElementModel) -> list[list[int]]:
     node.  Ops that rely on the token point to that node, and the node points to the ops that offer
     it.  This takes fewer edges than linking the ops directly.
     """
-    nodes: dict[Hashable, int] = {}
-    needed: list[list[int]] = [[] for _ in ops]
+    node_of_token: dict[Hashable, int] = {}
+    graph: list[list[int]] = [[] for _ in ops]
     for position, op in enumerate(ops):
         if isinstance(op.outcome, Failed):
             continue
         for token in model.offers(op.call, answer_of(op)):
-            if token not in nodes:
-                nodes[token] = len(needed)
-                needed.append([])
-            needed[nodes[token]].append(position)
+            if token not in node_of_token:
+                node_of_token[token] = len(graph)
+                graph.append([])
+            graph[node_of_token[token]].append(position)
 
     for position, op in enumerate(ops):
         if not isinstance(op.outcome, Failed):
             relies_on = dict.fromkeys(model.relies_on(op.call, answer_of(op)))
-            needed[position] = [nodes[token] for token in relies_on if token in nodes]
-    return needed
+            graph[position] = [
+                node_of_token[token] for token in relies_on if token in node_of_token
+            ]
+    return graph
 
 
 def _by_substring(ops: Sequence[Op], initial: str) -> list[list[int]]:
@@ -85,22 +95,24 @@ def _by_substring(ops: Sequence[Op], initial: str) -> list[list[int]]:
     Each piece that was written or appended gets an extra graph node, which depends on the ops that
     wrote it.  A read depends on the nodes of the pieces that may make up its answer.
     """
-    nodes: dict[str, int] = {}
-    needed: list[list[int]] = [[] for _ in ops]
+    node_of_piece: dict[str, int] = {}
+    graph: list[list[int]] = [[] for _ in ops]
     for position, op in enumerate(ops):
         if isinstance(op.call, Write | Append):
             piece = str(op.call.value if isinstance(op.call, Write) else op.call.element)
-            if piece not in nodes:
-                nodes[piece] = len(needed)
-                needed.append([])
-            needed[nodes[piece]].append(position)
+            if piece not in node_of_piece:
+                node_of_piece[piece] = len(graph)
+                graph.append([])
+            graph[node_of_piece[piece]].append(position)
 
-    sizes = sorted({len(piece) for piece in nodes})
+    sizes = sorted({len(piece) for piece in node_of_piece})
     for position, op in enumerate(ops):
         if isinstance(op.call, Read) and isinstance(op.outcome, Ok):
             text = text_of(op.outcome) or ""
-            needed[position] = [nodes[piece] for piece in _pieces_of(text, initial, nodes, sizes)]
-    return needed
+            graph[position] = [
+                node_of_piece[piece] for piece in _pieces_of(text, initial, node_of_piece, sizes)
+            ]
+    return graph
 
 
 def _pieces_of(
@@ -128,7 +140,7 @@ def _by_lock_hold(ops: Sequence[Op]) -> list[list[int]]:
     Entry ``i`` lists the positions that ``ops[i]`` depends on. If an owner's acquisitions and
     releases do not alternate, all its ops depend on each other.
     """
-    needed: list[list[int]] = [[] for _ in ops]
+    graph: list[list[int]] = [[] for _ in ops]
     for owner_ops in _by_owner(ops):
         if _alternate([ops[position] for position in owner_ops]):
             groups = [owner_ops[i : i + 2] for i in range(0, len(owner_ops), 2)]
@@ -138,8 +150,8 @@ def _by_lock_hold(ops: Sequence[Op]) -> list[list[int]]:
         for group in groups:
             for position, other in zip(group, [*group[1:], group[0]], strict=True):
                 if other != position:
-                    needed[position].append(other)
-    return needed
+                    graph[position].append(other)
+    return graph
 
 
 def _by_owner(ops: Sequence[Op]) -> list[list[int]]:
@@ -185,23 +197,34 @@ def _all_mutators(ops: Sequence[Op], model: Model[State]) -> list[list[int]]:
     if not mutators:
         return [[] for _ in ops]
     # Every op depends on all mutators. Going through the first one takes O(n) edges, not O(n^2).
-    needed = [[mutators[0]] for _ in ops]
-    needed[mutators[0]] = mutators[1:]
-    return needed
+    graph = [[mutators[0]] for _ in ops]
+    graph[mutators[0]] = mutators[1:]
+    return graph
+
+
+class _Writer(Struct, gc=False):
+    position: int
+    op: Op
+
+
+class _OkWrite(Struct, gc=False):
+    completed: Nanos
+    invoked: Nanos
+    value: Hashable
 
 
 @dataclass(slots=True)
 class _Writers:
     """The ops that write a given value, grouped by outcome: ok, indeterminate, failed.
 
-    Each group lists (position, op) pairs in order of invocation.
+    Each group is in order of invocation.
     """
 
-    answered: list[tuple[int, Op]] = field(default_factory=list)
+    answered: list[_Writer] = field(default_factory=list)
     latest_end: list[Nanos] = field(default_factory=list)
     """Entry ``i`` is the latest completion time among the first ``i + 1`` answered writes."""
-    indeterminate: list[tuple[int, Op]] = field(default_factory=list)
-    failed: list[tuple[int, Op]] = field(default_factory=list)
+    indeterminate: list[_Writer] = field(default_factory=list)
+    failed: list[_Writer] = field(default_factory=list)
 
 
 class SourceIndex:
@@ -210,21 +233,21 @@ class SourceIndex:
     def __init__(self, ops: Sequence[Op], model: ValueModel) -> None:
         self._model = model
         self._writers: dict[Hashable, _Writers] = {}
-        ok_writes: list[tuple[Nanos, Nanos, Hashable]] = []
+        ok_writes: list[_OkWrite] = []
         for position, op in enumerate(ops):
             value = model.installs(op.call, answer_of(op))
             if value is None:
                 continue
             writers = self._writers.setdefault(value, _Writers())
             if isinstance(op.outcome, Ok):
-                writers.answered.append((position, op))
+                writers.answered.append(_Writer(position, op))
                 before = writers.latest_end[-1] if writers.latest_end else op.completed
                 writers.latest_end.append(max(before, op.completed))
-                ok_writes.append((op.completed, op.invoked, value))
+                ok_writes.append(_OkWrite(op.completed, op.invoked, value))
             elif isinstance(op.outcome, Failed):
-                writers.failed.append((position, op))
+                writers.failed.append(_Writer(position, op))
             else:
-                writers.indeterminate.append((position, op))
+                writers.indeterminate.append(_Writer(position, op))
         self._overwriters = _Overwriters(ok_writes)
         self._needed_until = self._latest_needs(ops)
 
@@ -237,35 +260,38 @@ class SourceIndex:
         """
         if isinstance(op.outcome, Failed):
             return []
-        needed = self._model.needs(op.call, answer_of(op))
-        writers = None if needed is None else self._writers.get(needed)
+        value = self._model.needs(op.call, answer_of(op))
+        writers = None if value is None else self._writers.get(value)
         if writers is None:
             return []
 
-        # An answered write that ended before ``horizon`` was overwritten before ``op`` began.
-        latest = self._latest_effect(op)
-        began_in_time = bisect_right(writers.answered, latest, key=lambda writer: writer[1].invoked)
-        horizon = self._overwriters.latest_start(needed, before=op.invoked)
+        effect_by_ns = self._latest_effect(op)
+        begun_count = bisect_right(writers.answered, effect_by_ns, key=attrgetter("op.invoked"))
+        # An answered write that ended before this time was overwritten before ``op`` began.
+        overwritten_ns = self._overwriters.latest_start_of_other_value(value, before=op.invoked)
         sources: list[int] = []
-        for i in reversed(range(began_in_time)):
-            if writers.latest_end[i] < horizon:
-                break
-            position, source = writers.answered[i]
-            if source.completed >= horizon and source is not op:
-                sources.append(position)
+        for i in reversed(range(begun_count)):
+            if writers.latest_end[i] < overwritten_ns:
+                break  # All earlier writes had ended by then, too.
+            writer = writers.answered[i]
+            if writer.op.completed >= overwritten_ns and writer.op is not op:
+                sources.append(writer.position)
         sources += [
-            position
-            for position, source in writers.indeterminate
-            if source.invoked <= latest and source is not op
+            writer.position
+            for writer in writers.indeterminate
+            if writer.op.invoked <= effect_by_ns and writer.op is not op
         ]
+        return sources or self._write_to_name(op, value, begun_count)
 
-        # No write explains the value, so choose one for the explanation to name.
-        if not sources:
-            earlier = writers.answered[:began_in_time]
-            sources = [position for position, source in earlier if source is not op][-1:]
-        if not sources and needed != self._model.initial:
-            sources = [position for position, _ in writers.failed[:1]]
-        return sources
+    def _write_to_name(self, op: Op, value: Hashable, begun_count: int) -> list[int]:
+        """Return at most one write of ``value`` for the explanation, as none is a source."""
+        writers = self._writers[value]
+        for writer in reversed(writers.answered[:begun_count]):
+            if writer.op is not op:
+                return [writer.position]
+        if writers.failed and value != self._model.initial:
+            return [writers.failed[0].position]
+        return []
 
     def _latest_effect(self, op: Op) -> Nanos:
         """Return the latest time at which ``op`` may have taken effect, normally its completion.
@@ -287,37 +313,46 @@ class SourceIndex:
         return until
 
 
+class _LastBegun(Struct, gc=False):
+    """Of some writes, the last to begin did so at ``invoked``, and wrote ``value``.
+
+    The last one with another value began at ``other_value_invoked``.
+    """
+
+    invoked: Nanos
+    value: Hashable
+    other_value_invoked: Nanos
+
+
 class _Overwriters:
     """The answered operations that installed a value, sorted by completion time."""
 
-    def __init__(self, ok_writes: Iterable[tuple[Nanos, Nanos, Hashable]]) -> None:
+    def __init__(self, ok_writes: Iterable[_OkWrite]) -> None:
         self._completed: list[Nanos] = []
-        self._best: list[tuple[Nanos, Hashable, Nanos]] = []
-        """Running maxima: entry ``i`` covers writes 0 to ``i``, in order of completion.
-
-        The entry (9, "a", 7) means that the last of them to begin did so at time 9 and wrote "a".
-        The last one with a value other than "a" began at time 7.
-        """
-        latest, value, runner_up = _MIN_TIME, None, _MIN_TIME
-        for completed, invoked, installed in sorted(ok_writes, key=lambda write: write[:2]):
-            if installed == value:
-                latest = max(latest, invoked)
-            elif invoked > latest:
-                latest, value, runner_up = invoked, installed, latest
+        self._last_begun: list[_LastBegun] = []
+        """Entry ``i`` covers writes 0 to ``i``, in order of completion."""
+        last = _LastBegun(_MIN_TIME, None, _MIN_TIME)
+        for write in sorted(ok_writes, key=attrgetter("completed", "invoked")):
+            if write.value == last.value:
+                invoked = max(last.invoked, write.invoked)
+                last = _LastBegun(invoked, last.value, last.other_value_invoked)
+            elif write.invoked > last.invoked:
+                last = _LastBegun(write.invoked, write.value, last.invoked)
             else:
-                runner_up = max(runner_up, invoked)
-            self._completed.append(completed)
-            self._best.append((latest, value, runner_up))
+                other_value_invoked = max(last.other_value_invoked, write.invoked)
+                last = _LastBegun(last.invoked, last.value, other_value_invoked)
+            self._completed.append(write.completed)
+            self._last_begun.append(last)
 
-    def latest_start(self, value: Hashable, *, before: Nanos) -> Nanos:
+    def latest_start_of_other_value(self, value: Hashable, *, before: Nanos) -> Nanos:
         """Return the latest invocation time of a write of any value other than ``value``.
 
         Only writes that completed earlier than the time ``before`` count. For example, after a
-        write of 2 during [5, 7], ``latest_start(1, before=8)`` is 5. So by time 8, every write of 1
-        that ended before time 5 has been overwritten.
+        write of 2 during [5, 7], the result for the value 1 and the time 8 is 5. So by time 8,
+        every write of 1 that ended before time 5 has been overwritten.
         """
         count = bisect_left(self._completed, before)
         if not count:
             return _MIN_TIME
-        latest, installed, runner_up = self._best[count - 1]
-        return runner_up if installed == value else latest
+        last = self._last_begun[count - 1]
+        return last.other_value_invoked if last.value == value else last.invoked

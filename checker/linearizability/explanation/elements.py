@@ -15,13 +15,14 @@ from collections import Counter
 from collections.abc import Hashable, Iterator, Sequence
 from dataclasses import dataclass
 from itertools import product
-from typing import Final
+from typing import Final, NamedTuple
 
 from hearsay.checker import symptoms
 from hearsay.checker.interface.model import ElementModel
 from hearsay.checker.linearizability.explanation.phrases import (
     Explanation,
     OpDescriber,
+    Proof,
     explain_failed,
 )
 from hearsay.checker.models.store import describe_value_key
@@ -39,7 +40,21 @@ from hearsay.histories.text.notation import (
 )
 
 _GAP_READS_MIN: Final = 3
-"""An element counts as gone for good if this many reads at the end of the history skip it."""
+"""An element counts as gone for good if this many reads at the end skip it; a guess."""
+
+
+class _Token(NamedTuple):
+    """A token that names an element; ``label`` is ``None`` for a bare ``value_key``."""
+
+    label: Hashable | None
+    element_id: Hashable
+
+
+class _Offers(NamedTuple):
+    """For each token, the calls that may have offered it, and those that failed."""
+
+    possible: dict[Hashable, list[Op]]
+    failed: dict[Hashable, list[Op]]
 
 
 def explain_elements(
@@ -53,7 +68,7 @@ def explain_elements(
         model: Tells which elements each operation adds, removes or depends on.
         clock: Formats moments.
     """
-    explainer = _ElementExplainer(*_ops_by_token(ops, model), clock)
+    explainer = _ElementExplainer(_offers(ops, model), clock)
     for op in sorted(evidence, key=lambda op: (-op.completed, -op.index)):
         if isinstance(op.outcome, Ok):
             for token in model.relies_on(op.call, op.outcome):
@@ -63,7 +78,7 @@ def explain_elements(
     # No answer shows an element that it must not show, so look for one that lacks an element.
     reads = [op for op in evidence if isinstance(op.call, Read)]
     appends = [op for op in evidence if isinstance(op.call, Append) and isinstance(op.outcome, Ok)]
-    missed = (explain_missing(pair, clock) for pair in product(reads, appends))
+    missed = (explain_missing(read, add, clock) for read, add in product(reads, appends))
     return next(filter(None, missed), None)
 
 
@@ -71,24 +86,24 @@ def explain_unexpected_elements(
     ops: Sequence[Op], model: ElementModel
 ) -> Iterator[tuple[Op, Explanation]]:
     """Yield each of ``ops`` that shows an element which nobody added, or only calls that failed."""
-    offers, failed = _ops_by_token(ops, model)
+    offers = _offers(ops, model)
     for op in ops:
         if not isinstance(op.outcome, Ok):
             continue
         for token in model.relies_on(op.call, op.outcome):
-            if token in offers:
+            if token in offers.possible:
                 continue
-            explainer = _ElementExplainer(offers, failed, time_formatter_for((op,)))
+            explainer = _ElementExplainer(offers, time_formatter_for((op,)))
             if explanation := explainer.explain(op, token):
                 yield op, explanation
 
 
-def explain_gap(ops: Sequence[Op]) -> tuple[Explanation, Op, Op] | None:
+def explain_gap(ops: Sequence[Op]) -> Proof | None:
     """Explain that the last reads all lack an element, although they show one that was added later.
 
     For example, 1, 2 and 3 are added one after another, and the last reads return [1, 3]. They are
-    not merely stale, because a stale read lacks only the newest elements. Return the explanation,
-    the addition of 2 and the last read, or None if there is no such gap.
+    not merely stale, because a stale read lacks only the newest elements. The proof is the addition
+    of 2 and the last read. Return None if there is no such gap.
     """
     if not all(isinstance(op.call, Add | Append | Read) for op in ops):
         return None
@@ -101,43 +116,44 @@ def explain_gap(ops: Sequence[Op]) -> tuple[Explanation, Op, Op] | None:
     if len(reads) < _GAP_READS_MIN:
         return None
 
-    gaps = set(added)
-    for read in reads[-_GAP_READS_MIN:]:
-        shown = added.keys() & _elements_present(read)
-        newest = max((added[name].invoked for name in shown), default=0)
-        gaps = {name for name in gaps - shown if added[name].completed < newest}
-
+    gaps = set.intersection(*(_skipped_by(read, added) for read in reads[-_GAP_READS_MIN:]))
     last_read = reads[-1]
-    for name, add in added.items():
-        if name not in gaps:
+    for element_id, add in added.items():
+        if element_id not in gaps:
             continue
-        if explanation := explain_missing((last_read, add), time_formatter_for((add, last_read))):
-            return explanation, add, last_read
+        if explanation := explain_missing(last_read, add, time_formatter_for((add, last_read))):
+            return Proof(explanation, (add, last_read))
     return None
 
 
-def _ops_by_token(
-    ops: Sequence[Op], model: ElementModel
-) -> tuple[dict[Hashable, list[Op]], dict[Hashable, list[Op]]]:
-    """Return the ops that may have offered each token, and those that failed to."""
-    offers: dict[Hashable, list[Op]] = {}
-    failed: dict[Hashable, list[Op]] = {}
+def _skipped_by(read: Op, added: dict[Hashable, Op]) -> set[Hashable]:
+    """Return the elements that ``read`` lacks, although it shows one that was added later."""
+    shown = added.keys() & _elements_present(read)
+    if not shown:
+        return set()
+    newest_began = max(added[element_id].invoked for element_id in shown)
+    lacking = added.keys() - shown
+    return {element_id for element_id in lacking if added[element_id].completed < newest_began}
+
+
+def _offers(ops: Sequence[Op], model: ElementModel) -> _Offers:
+    offers = _Offers(possible={}, failed={})
     for op in ops:
-        table = failed if isinstance(op.outcome, Failed) else offers
+        table = offers.failed if isinstance(op.outcome, Failed) else offers.possible
         for token in model.offers(op.call, answer_of(op)):
             table.setdefault(token, []).append(op)
-    return offers, failed
+    return offers
 
 
-def explain_missing(culprits: Sequence[Op], clock: TimeFormatter) -> Explanation | None:
-    """Explain that a read of a set or list lacks an element that had been added, or return None.
+def explain_missing(read: Op, add: Op, clock: TimeFormatter) -> Explanation | None:
+    """Explain that ``read`` lacks the element that ``add`` had put into a set or list.
 
-    ``culprits`` must be the pair (read, addition); for anything else the result is None.
+    Return None if that is not so, or if the two are other kinds of calls.
     """
-    match culprits:
+    match read, add:
         case (
-            Op(call=Read(), outcome=Ok(values=((tuple() | None) as seen,))) as read,
-            Op(call=Add(element=element) | Append(element=element)) as add,
+            Op(call=Read(), outcome=Ok(values=((tuple() | None) as seen,))),
+            Op(call=Add(element=element) | Append(element=element)),
         ) if add.completed < read.invoked:
             if any(strict_equal(element, shown) for shown in seen or ()):
                 return None
@@ -154,11 +170,11 @@ def explain_missing(culprits: Sequence[Op], clock: TimeFormatter) -> Explanation
             return None
 
 
-def explain_lost_element(ops: Sequence[Op]) -> tuple[Explanation, tuple[Op, ...]] | None:
+def explain_lost_element(ops: Sequence[Op]) -> Proof | None:
     """Find the first read of a list or set that lacks an element that was certainly there.
 
-    Return the explanation, and the ops that prove it: the addition, an earlier read that showed the
-    element if the addition had not ended, and the read.  Cost: O(n log n + size of the answers).
+    The proof is the addition, an earlier read that showed the element if the addition had not
+    ended, and the read.  Cost: O(n log n + size of the answers).
     """
     if any(isinstance(op.call, Remove) for op in ops):
         return None
@@ -176,33 +192,33 @@ def explain_lost_element(ops: Sequence[Op]) -> tuple[Explanation, tuple[Op, ...]
             continue
         while ended[-1].completed < read.invoked:
             witness = ended.pop()
-            for name in _elements_present(witness):
-                if name in additions:
-                    witnesses.setdefault(name, witness)
+            for element_id in _elements_present(witness):
+                if element_id in additions:
+                    witnesses.setdefault(element_id, witness)
 
         shown = set(_elements_present(read))
-        for name, witness in witnesses.items():
-            if name not in shown and (proof := _prove_loss(name, additions[name], witness, read)):
+        for element_id, witness in witnesses.items():
+            if element_id not in shown and (
+                proof := _prove_loss(element_id, additions[element_id], witness, read)
+            ):
                 return proof
     return None
 
 
-def _prove_loss(
-    name: Hashable, addition: Op, witness: Op, read: Op
-) -> tuple[Explanation, tuple[Op, ...]] | None:
-    """Explain that ``read`` lacks the element ``name``, which ``witness`` had added or shown."""
+def _prove_loss(element_id: Hashable, addition: Op, witness: Op, read: Op) -> Proof | None:
+    """Explain that ``read`` lacks the element that ``witness`` had added or shown."""
     # An addition that had ended before the read began gives the shorter proof.
-    for add in (witness, addition):
-        if not isinstance(add.outcome, Ok):
-            continue
-        if explanation := explain_missing((read, add), time_formatter_for((add, read))):
-            return explanation, (add, read)
-
-    if not isinstance(witness.call, Read):
+    is_seen_by_read = isinstance(witness.call, Read)
+    add = addition if is_seen_by_read else witness
+    explanation = explain_missing(read, add, time_formatter_for((add, read)))
+    if explanation and isinstance(add.outcome, Ok):
+        return Proof(explanation, (add, read))
+    if not is_seen_by_read:
         return None
-    proof = addition, witness, read
-    clock = time_formatter_for(proof)
-    return _explain_vanished(_describe_element(name), witness, read, clock), proof
+
+    evidence = addition, witness, read
+    clock = time_formatter_for(evidence)
+    return Proof(_explain_vanished(describe_value_key(element_id), witness, read, clock), evidence)
 
 
 def _elements_present(op: Op) -> list[Hashable]:
@@ -227,10 +243,10 @@ def _explain_vanished(element: str, earlier: Op, read: Op, clock: TimeFormatter)
     )
 
 
-def explain_duplicate(ops: Sequence[Op], read: Op) -> tuple[Explanation, list[Op]] | None:
+def explain_duplicate(ops: Sequence[Op], read: Op) -> Proof | None:
     """Explain that ``read`` shows an element more often than it was appended, or return None.
 
-    The explanation is paired with the operations among ``ops`` that added the element.
+    The proof is the operations among ``ops`` that added the element, and the read.
     """
     match read.call, read.outcome:
         case Read(), Ok(values=(tuple() as seen, *_)):
@@ -259,16 +275,14 @@ def explain_duplicate(ops: Sequence[Op], read: Op) -> tuple[Explanation, list[Op
             if not is_set:
                 brief += f", but it was appended only {format_times(len(added))}"
             description = f"{brief}: the {container} was {abridge(seen, [name])}"
-            return Explanation(symptoms.DUPLICATE, description, "Duplicate element", brief), added
+            explanation = Explanation(symptoms.DUPLICATE, description, "Duplicate element", brief)
+            return Proof(explanation, (*added, read))
     return None
 
 
 @dataclass(frozen=True, slots=True)
 class _ElementExplainer:
-    """Knows the calls that have put each element in: ``offers`` may have, and ``failed`` not."""
-
-    offers: dict[Hashable, list[Op]]
-    failed: dict[Hashable, list[Op]]
+    offers: _Offers
     clock: TimeFormatter
 
     def explain(self, op: Op, token: Hashable) -> Explanation | None:
@@ -279,20 +293,23 @@ class _ElementExplainer:
         Three things are checked: nobody added the element, it was added only after ``op`` ended, or
         it was dequeued more often than it was enqueued.
         """
-        if not _is_seen(op, token):
+        parsed = _parse_token(token)
+        if parsed is None or not _is_seen(op, parsed):
             return None
-        sources = [offer for offer in self.offers.get(token, ()) if offer is not op]
+        sources = [offer for offer in self.offers.possible.get(token, ()) if offer is not op]
         saw = f"process {op.process}'s {_describe_op(op)} at {self.clock(op.completed)}"
-        element = _describe_element(token)
+        element = describe_value_key(parsed.element_id)
         if not sources:
-            failed_adds = self.failed.get(token)
+            failed_adds = self.offers.failed.get(token)
             if not failed_adds:
                 return Explanation(
                     symptoms.FROM_NOWHERE,
                     f"{saw} shows {element}, but nobody ever tried to store it",
                 )
-            acts = OpDescriber(self.clock)
-            return explain_failed(f"{saw} shows {element}", acts.action(op), failed_adds, acts)
+            describer = OpDescriber(self.clock)
+            return explain_failed(
+                f"{saw} shows {element}", describer.action(op), failed_adds, describer
+            )
 
         first = min(sources, key=lambda source: source.invoked)
         if first.invoked > op.completed:
@@ -304,7 +321,7 @@ class _ElementExplainer:
 
         if not isinstance(op.call, Dequeue):
             return None
-        taken = self.offers.get(_dequeue_token(token), [])
+        taken = self.offers.possible.get(("out", parsed.element_id), [])
         if len(taken) > len(sources):
             takers = " and ".join(
                 f"process {taker.process} (at {self.clock(taker.completed)})" for taker in taken
@@ -317,40 +334,22 @@ class _ElementExplainer:
         return None
 
 
-def _is_seen(op: Op, token: Hashable) -> bool:
-    """Return whether the answer of ``op`` shows that an element is in the collection.
-
-    ``token`` identifies the element, in the form that ``ElementModel.relies_on`` returns.
-    """
-    answers = op.outcome.values if isinstance(op.outcome, Ok) else ()
-    assert isinstance(token, tuple | str), "relies_on must return tuples or strings"
+def _parse_token(token: Hashable) -> _Token | None:
+    """Split a token into its label and its element; return None for a string such as "any"."""
     if isinstance(token, str):
-        return False
-    name = token[0] if token else None
-    # An answer of None means that nothing was there, so it shows no element.
-    return bool(answers) and name not in {"removed", "out"} and _element(token) != value_key(None)
-
-
-def _dequeue_token(token: Hashable) -> Hashable:
-    assert isinstance(token, tuple), "relies_on must identify a dequeued element by a tuple"
-    return ("out", token[-1])
-
-
-def _describe_element(token: Hashable) -> str:
-    """Describe the set, list or queue element that ``token`` identifies, for a message.
-
-    ``token`` comes from ``ElementModel.relies_on``. Both ``(int, 3)`` and ``("in", (int, 3))`` give
-    "3".
-    """
-    return describe_value_key(_element(token))
-
-
-def _element(token: Hashable) -> Hashable:
-    assert isinstance(token, tuple), "relies_on must identify an element by a tuple"
-    # The token is the element's key, such as (int, 3), or has a label: ("in", (int, 3)).
+        return None
+    assert isinstance(token, tuple), "relies_on must return tuples or strings"
+    # A ``value_key`` is a pair such as (int, 3) or, for a list, a tuple of such keys.
     is_bare_key = not token or isinstance(token[0], type | tuple)
-    element: Hashable = token if is_bare_key else token[-1]
-    return element
+    return _Token(None, token) if is_bare_key else _Token(token[0], token[-1])
+
+
+def _is_seen(op: Op, token: _Token) -> bool:
+    """Return whether the answer of ``op`` shows that an element is in the collection."""
+    has_answer = isinstance(op.outcome, Ok) and bool(op.outcome.values)
+    is_removal = token.label in {"removed", "out"}
+    # An answer of None means that nothing was there, so it shows no element.
+    return has_answer and not is_removal and token.element_id != value_key(None)
 
 
 def _describe_op(op: Op) -> str:

@@ -19,7 +19,7 @@ from hearsay.checker.linearizability.engines import search_exactly
 from hearsay.checker.linearizability.explanation.phrases import (
     OpDescriber,
     call_noun,
-    describe_found,
+    describe_needed_value,
     describe_seen,
     unknown_outcome_suffix,
 )
@@ -27,12 +27,12 @@ from hearsay.histories.calls.call import CompareAndSet, Failed, Ok
 from hearsay.histories.op import Op, ProcessId, answer_of, precedes, replace_fields
 
 _EVIDENCE_MAX: Final = 64
-"""No such explanation is tried for evidence with more ops than this."""
+"""No such explanation is tried for evidence with more ops than this; a guess."""
 _SOURCES_MAX: Final = 4
 """The largest number of writes that an explanation rules out one by one.
 
 If a read returns the overwritten value 3, the explanation says of each write of 3 why it cannot
-have brought 3 back. With more candidates than this, no such explanation is given.
+have brought 3 back. With more candidates than this, no such explanation is given. It is a guess.
 """
 
 
@@ -66,7 +66,7 @@ class _OldValueExplainer:
     reader: Op
 
     def explain(self) -> str | None:
-        other = self._last_conflicting_op()
+        overwrite = self._last_conflicting_op()
         sources = [
             op
             for op in self.evidence
@@ -75,31 +75,30 @@ class _OldValueExplainer:
             and not isinstance(op.outcome, Failed)
             and self.model.installs(op.call, answer_of(op)) == self._value_read
         ]
-        if other is None or not sources:
+        if overwrite is None or not sources:
             return None
 
-        # The sources that had finished before ``other`` began are ruled out together. Each of the
-        # others needs a reason of its own.
-        finished = [op for op in sources if precedes(op, other)]
-        late = [op for op in sources if not precedes(op, other)]
-        if not late or len(late) > _SOURCES_MAX:
+        # The early sources are ruled out together. Each late one needs a reason of its own.
+        early_sources = [op for op in sources if precedes(op, overwrite)]
+        late_sources = [op for op in sources if not precedes(op, overwrite)]
+        if not late_sources or len(late_sources) > _SOURCES_MAX:
             return None
-        reasons = [self._rule_out(op, other) for op in late]
+        reasons = [self._rule_out(op, overwrite) for op in late_sources]
         if None in reasons:
             return None
-        if finished:
-            last = max(finished, key=lambda op: op.completed)
+        if early_sources:
+            last = max(early_sources, key=lambda op: op.completed)
             what = (
                 self.describer.noun_phrase(last)
-                if len(finished) == 1
+                if len(early_sources) == 1
                 else "every other write of that value"
             )
             reasons.insert(0, f"{what} had finished by {self.describer.clock(last.completed)}")
 
         return (
             f"{self.describer.timed_action(self.reader)},"
-            f" although {self.describer.noun_phrase(other)} had finished at "
-            f"{self.describer.clock(other.completed)},"
+            f" although {self.describer.noun_phrase(overwrite)} had finished at "
+            f"{self.describer.clock(overwrite.completed)},"
             f" before the {call_noun(self.reader.call)} began, and "
             f"no write can have restored {describe_seen(self.reader)}: "
             f"{'; '.join(filter(None, reasons))}"
@@ -128,38 +127,45 @@ class _OldValueExplainer:
         installed = self.model.installs(op.call, answer_of(op))
         return self.model.needs(op.call, answer_of(op)) if installed is None else installed
 
-    def _rule_out(self, source: Op, other: Op) -> str | None:
-        """Say why the write ``source`` cannot have taken effect after ``other``; None if unsure."""
-        # Suppose that it did take effect that late, and search for the answer that contradicts it.
-        late = replace_fields(
+    def _contradiction_if_delayed(self, source: Op, overwrite: Op) -> Op | None:
+        """Return the op that is impossible if ``source`` takes effect after ``overwrite`` began.
+
+        That may be ``source`` itself.  Return None if the search finds no such op.
+        """
+        delayed = replace_fields(
             source,
-            invoked=max(source.invoked, other.invoked),
+            invoked=max(source.invoked, overwrite.invoked),
             completed=min(source.completed, self.reader.completed),
             outcome=_successful_outcome(source),
         )
-        rest = [late if op is source else op for op in self.evidence if op is not self.reader]
-        rest.sort(key=lambda op: op.invoked)
-        # Give every op its own process: ``late`` may overlap the next op of its process.
-        moved = [
+        ops = [delayed if op is source else op for op in self.evidence if op is not self.reader]
+        ops.sort(key=lambda op: op.invoked)
+        # Give every op its own process: ``delayed`` may overlap the next op of its process.
+        renumbered = [
             replace_fields(op, index=index, process=ProcessId(index))
-            for index, op in enumerate(rest)
+            for index, op in enumerate(ops)
         ]
         model: Model[object] = self.model  # type: ignore[assignment]  # every value model is one
-        found = search_exactly(moved, model, self.budget)
+        found = search_exactly(renumbered, model, self.budget)
         if not isinstance(found, SearchCounterexample):
+            return None
+        impossible = ops[found.op.index]
+        return source if impossible is delayed else impossible
+
+    def _rule_out(self, source: Op, overwrite: Op) -> str | None:
+        """Say why ``source`` cannot have taken effect after ``overwrite``; None if unsure."""
+        impossible = self._contradiction_if_delayed(source, overwrite)
+        if impossible is None:
             return None
 
         which = f"{self.describer.noun_phrase(source)}{unknown_outcome_suffix(source)}"
-        counterexample = rest[found.op.index]
-        if counterexample is late:
-            return (
-                f"{which} needed the value {describe_found(source)}, which was overwritten by then"
-            )
+        if impossible is source:
+            needed = describe_needed_value(source)
+            return f"{which} needed the value {needed}, which was overwritten by then"
         what = (
-            f"{self.describer.action(counterexample)} at"
-            f" {self.describer.clock(counterexample.completed)}"
+            f"{self.describer.action(impossible)} at {self.describer.clock(impossible.completed)}"
         )
-        if self.model.needs(counterexample.call, answer_of(counterexample)) == self._value_read:
+        if self.model.needs(impossible.call, answer_of(impossible)) == self._value_read:
             return f"{which} must have taken effect earlier, to explain why {what}"
         return f"{which} cannot have restored the value, or it would be impossible that {what}"
 

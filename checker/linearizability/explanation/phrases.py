@@ -48,7 +48,8 @@ class Explanation(NamedTuple):
         failed: The ops that the explanation blames for taking effect although they were reported as
             failed, if any.
         elements: The printed elements of a list or set that it is about (``Anomaly.elements``).
-        severity: That of a missed write, if later answers show what became of it.
+        severity: For a missed write, ``STALE_READ`` if its value came back, and ``LOSS`` if it
+            stayed away.  ``None`` leaves it to the symptom.
         is_generic: True if the headline only names the answer, and not why it is impossible.
     """
 
@@ -60,6 +61,13 @@ class Explanation(NamedTuple):
     elements: tuple[str, ...] = ()
     severity: Severity | None = None
     is_generic: bool = False
+
+
+class Proof(NamedTuple):
+    """An explanation, and the ops that prove it; the last of them has the wrong answer."""
+
+    explanation: Explanation
+    evidence: Sequence[Op]
 
 
 @dataclass(frozen=True, slots=True)
@@ -148,6 +156,7 @@ class OpDescriber:
 
 
 def describe_seen(op: Op) -> str:
+    """Describe the value in the answer of a read or cas."""
     assert isinstance(op.outcome, Ok), "only an answered op has a value to describe"
     value: Value = op.outcome.values[0]
     if value == UNREPORTED and isinstance(op.call, CompareAndSet):
@@ -155,7 +164,8 @@ def describe_seen(op: Op) -> str:
     return describe_value(value)
 
 
-def describe_found(op: Op) -> str:
+def describe_needed_value(op: Op) -> str:
+    """Describe the value that ``op`` saw or, for an unanswered cas, expected; "" for a write."""
     if isinstance(op.outcome, Ok) and op.outcome.values:
         return describe_seen(op)
     return describe_value(op.call.expected) if isinstance(op.call, CompareAndSet) else ""
@@ -175,15 +185,16 @@ def explain_failed(
     comma, and ``brief`` is its short form for the headline ("process 4 read 7").
     """
     first = failed[0]
-    which = "the only write" if len(failed) == 1 else "every write"
-    such = ":" if len(failed) == 1 else ", such as"
-    why = first.outcome.reason if isinstance(first.outcome, Failed) else "refused"
-    reason = f" ({why})" if why else ""
+    if len(failed) == 1:
+        blame = "the only write of that value was reported as failed:"
+    else:
+        blame = "every write of that value was reported as failed, such as"
+    reason = first.outcome.reason if isinstance(first.outcome, Failed) else "refused"
+    suffix = f" ({reason})" if reason else ""
     return Explanation(
         FAILED_WRITE,
-        f"{observation}, but {which} of that value was reported as"
-        f" failed{such} {describer.noun_phrase(first)} at"
-        f" {describer.clock(first.invoked)}{reason}",
+        f"{observation}, but {blame} {describer.noun_phrase(first)} at"
+        f" {describer.clock(first.invoked)}{suffix}",
         "Failed write took effect",
         f"{brief}, although {describer.noun_phrase(first)} had failed",
         tuple(failed),

@@ -25,8 +25,8 @@ from hearsay.checker.linearizability.engines import search_exactly
 from hearsay.checker.linearizability.explanation.explain import (
     KIND,
     SOURCE,
+    first_impossible_lines,
     order_of,
-    prefix_lines,
 )
 from hearsay.checker.linearizability.explanation.shrink import NOT_MINIMAL
 from hearsay.checker.verdicts.verdict import Anomaly
@@ -46,45 +46,36 @@ from hearsay.histories.text.notation import (
 _INDETERMINATE: Final = Indeterminate("its answer is not needed")
 _STATES_MAX: Final = 100_000
 _SEARCHES_MAX: Final = 40
-"""Shrinking the evidence takes at most this many searches, of ``_STATES_MAX`` configurations."""
+"""Shrinking the evidence takes at most this many searches, of ``_STATES_MAX`` configurations.
+
+Both are guesses.
+"""
 _ANSWERS_MAX: Final = 5
 """A message lists at most this many of the answers that the model would allow."""
 _TEXT_CHARS_MAX: Final = 200
 
 
 def explain_by_states(
-    key: str, part: History, found: SearchCounterexample, model: Model[Any], budget: Budget
+    key: str, part: History, stuck_at: Op, model: Model[Any], budget: Budget
 ) -> Anomaly:
-    """Build the ``Anomaly`` of an object whose operations, ``part``, a search has refuted."""
-    first = search_exactly(part.ops, model, budget)
+    """Build the ``Anomaly`` of an object whose search got stuck at the op ``stuck_at``."""
+    first_impossible = search_exactly(part.ops, model, budget)
     where = f" on {describe_key(key)}" if key else ""
-    if not isinstance(first, SearchCounterexample) or not first.dead_ends:
-        # The possible states are unknown, so only say where the earlier search got stuck.
-        return Anomaly(
-            kind=KIND,
-            symptom=symptoms.impossible_symptom(found.op),
-            source=SOURCE,
-            evidence=tuple(sorted(op.index for op in (*_overlapping(part, found.op), found.op))),
-            explanation=f"no order of the operations{where} explains all their answers; the"
-            f" search for one ended at {_describe_briefly(found.op)}",
-            details=(NOT_MINIMAL,),
-            given="all other operations",
-            culprit=found.op.index,
-        )
+    if not isinstance(first_impossible, SearchCounterexample) or not first_impossible.dead_ends:
+        return _anomaly_without_states(part, stuck_at, where)
 
-    culprit = first.op
-    ends = sorted(first.dead_ends, key=lambda end: (_distance(end, culprit), -len(end.order)))
-    first = replace(first, dead_ends=tuple(map(_truncate_dead_end, ends)))
-    end = first.dead_ends[0]
+    culprit = first_impossible.op
+    nearest_first = _with_nearest_state_first(first_impossible)
     conflicting, is_minimal = _conflicting_ops(part, culprit, model, budget)
-    cause = _cause([part.op(index) for index in end.order], culprit, model)
-    evidence = {op.index: op for op in (*cause, *conflicting, culprit)}
+    order = [part.op(index) for index in nearest_first.dead_ends[0].order]
+    cause = _op_that_made_impossible(order, culprit, model)
+    evidence = {op.index: op for op in (cause, *conflicting, culprit) if op is not None}
 
     clock = time_formatter_for(evidence.values())
     label = f"key {describe_key(key)}: " if key else ""
     minimality_note = () if is_minimal else (NOT_MINIMAL,)
     given = f"given {' and '.join(map(_describe_briefly, conflicting))}, " if conflicting else ""
-    reason = given + _describe_expected(first)
+    reason = given + _describe_expected(nearest_first)
     return Anomaly(
         kind=KIND,
         symptom=symptoms.impossible_symptom(culprit),
@@ -96,30 +87,59 @@ def explain_by_states(
             f"{label}{_describe_briefly(culprit)} between"
             f" {clock(culprit.invoked)} and {clock(culprit.completed)} is impossible: {reason}"
         ),
-        details=(*minimality_note, *prefix_lines(part, first, clock)),
+        details=(*minimality_note, *first_impossible_lines(part, nearest_first, clock)),
         given="the answers before them",
         culprit=culprit.index,
-        order=order_of(first),
+        order=order_of(nearest_first),
     )
+
+
+def _anomaly_without_states(part: History, stuck_at: Op, where: str) -> Anomaly:
+    """Only say where a search got stuck, because the possible states are unknown."""
+    return Anomaly(
+        kind=KIND,
+        symptom=symptoms.impossible_symptom(stuck_at),
+        source=SOURCE,
+        evidence=tuple(sorted(op.index for op in (*_overlapping(part, stuck_at), stuck_at))),
+        explanation=f"no order of the operations{where} explains all their answers; the"
+        f" search for one ended at {_describe_briefly(stuck_at)}",
+        details=(NOT_MINIMAL,),
+        given="all other operations",
+        culprit=stuck_at.index,
+    )
+
+
+def _with_nearest_state_first(found: SearchCounterexample) -> SearchCounterexample:
+    """Sort the dead ends by how well they fit the answer, and cut their texts short."""
+    ends = sorted(found.dead_ends, key=lambda end: (_distance(end, found.op), -len(end.order)))
+    return replace(found, dead_ends=tuple(map(_truncate_dead_end, ends)))
 
 
 def _describe_expected(found: SearchCounterexample) -> str:
     """Say what the model allows in the possible states, in place of the impossible answer."""
-    ends, outcome = found.dead_ends, found.op.outcome
-    assert isinstance(outcome, Ok)
-    if not (found.has_all_dead_ends and all(end.answer for end in ends)):
-        which = (
-            "the only possible state"
-            if found.has_all_dead_ends and len(ends) == 1
-            else "the possible state"
-        )
-        others = f"; it does not fit {format_count(len(ends) - 1, 'other state')} either"
-        return f"in {which} {ends[0].state}: {ends[0].reason}{others if ends[1:] else ''}"
+    knows_all_answers = found.has_all_dead_ends and all(end.answer for end in found.dead_ends)
+    return _describe_allowed_answers(found) if knows_all_answers else _describe_nearest_state(found)
 
-    answers = sorted({_truncate(end.answer) for end in ends}, key=natural_key)
+
+def _describe_nearest_state(found: SearchCounterexample) -> str:
+    nearest, *others = found.dead_ends
+    only = "only " if found.has_all_dead_ends and not others else ""
+    text = f"in the {only}possible state {nearest.state}: {nearest.reason}"
+    if others:
+        text += f"; it does not fit {format_count(len(others), 'other state')} either"
+    return text
+
+
+def _describe_allowed_answers(found: SearchCounterexample) -> str:
+    answers = sorted({_truncate(end.answer) for end in found.dead_ends}, key=natural_key)
     if len(answers) > _ANSWERS_MAX:
-        answers[_ANSWERS_MAX - 1 :] = [f"one of {len(answers) - _ANSWERS_MAX + 1} others"]
-    expected = " or ".join(filter(None, (", ".join(answers[:-1]), answers[-1])))
+        shown = answers[: _ANSWERS_MAX - 1]
+        answers = [*shown, f"one of {len(answers) - len(shown)} others"]
+    *firsts, last = answers
+    expected = f"{', '.join(firsts)} or {last}" if firsts else last
+
+    outcome = found.op.outcome
+    assert isinstance(outcome, Ok)
     actual = _truncate(" ".join(map(abridge, outcome.values))) or "empty"
     return f"the model would answer {expected}, but the answer was {actual}"
 
@@ -141,36 +161,47 @@ def _conflicting_ops(
     """Return the concurrent answers that rule out ``culprit``, and whether the set is minimal."""
     overlapping = _overlapping(part, culprit)
     begun = [op for op in part.ops if op.invoked <= culprit.completed]
-    unused_process = max(op.process for op in begun) + 1
     budget = budget.with_states_max(_STATES_MAX)
-    # One entry for each subset that was tried: whether its search came to a result.
-    decided: list[bool] = []
+    searches = 0
+    gave_up = False
 
     @cache
     def still_fails(kept: tuple[Op, ...]) -> bool:
-        if len(decided) >= _SEARCHES_MAX or budget.deadline():
-            decided.append(False)
+        nonlocal searches, gave_up
+        if searches >= _SEARCHES_MAX or budget.deadline():
+            gave_up = True
             return False
-        # The answers that are not kept become unknown. Such an op never ends, so it also gets a
-        # process of its own, whose later ops need not wait for it.
-        indeterminate = {op.index for op in overlapping} - {op.index for op in kept}
-        ops = [
-            replace_fields(
-                op, outcome=_INDETERMINATE, completed=FOREVER, process=unused_process + op.index
-            )
-            if op.index in indeterminate
-            else op
-            for op in begun
-        ]
-        found = search_exactly(ops, model, budget)
-        decided.append(not isinstance(found, Undecided))
-        # An answer that comes later may need operations that were cut off.
+
+        searches += 1
+        dropped = {op.index for op in overlapping} - {op.index for op in kept}
+        found = search_exactly(_with_unknown_answers(begun, dropped), model, budget)
+        if isinstance(found, Undecided):
+            gave_up = True
+        # ``begun`` lacks later ops, so a later answer may look impossible when it is not.  Only a
+        # failure at ``culprit`` counts.
         return isinstance(found, SearchCounterexample) and found.op.index == culprit.index
 
-    return ddmin(overlapping, still_fails), all(decided)
+    conflicting = ddmin(overlapping, still_fails)
+    return conflicting, not gave_up
 
 
-def _cause(order: Sequence[Op], culprit: Op, model: Model[Any]) -> tuple[Op, ...]:
+def _with_unknown_answers(ops: Sequence[Op], indices: set[int]) -> list[Op]:
+    """Make the ops with these ``indices`` indeterminate.
+
+    Such an op never ends, so it gets a process of its own, and later ops need not wait for it.
+    """
+    unused_process = max(op.process for op in ops) + 1
+    return [
+        replace_fields(
+            op, outcome=_INDETERMINATE, completed=FOREVER, process=unused_process + op.index
+        )
+        if op.index in indices
+        else op
+        for op in ops
+    ]
+
+
+def _op_that_made_impossible(order: Sequence[Op], culprit: Op, model: Model[Any]) -> Op | None:
     """Return the op of ``order`` since which ``culprit`` is impossible, or else the last write."""
     state = model.initial
     writes: list[tuple[Op, object]] = []  # Each op that changed the state, and the state before.
@@ -182,8 +213,8 @@ def _cause(order: Sequence[Op], culprit: Op, model: Model[Any]) -> tuple[Op, ...
 
     for op, before in reversed(writes):
         if not isinstance(model.step(before, culprit.call, answer_of(culprit)), Inconsistent):
-            return (op,)
-    return tuple(op for op, _ in writes[-1:])
+            return op
+    return next((op for op, _ in reversed(writes)), None)
 
 
 def _distance(end: DeadEnd, culprit: Op) -> int:

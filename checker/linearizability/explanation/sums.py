@@ -13,58 +13,75 @@ do not add up to the difference, the proof includes them.
 
 from __future__ import annotations
 
+from bisect import bisect_left
 from collections.abc import Iterator, Sequence
-from itertools import combinations
 from typing import Final, NamedTuple
 
 from msgspec import Struct
 
 from hearsay.checker import symptoms
-from hearsay.checker.by_workload.counter import can_add_up_to
-from hearsay.checker.linearizability.explanation.phrases import Explanation, OpDescriber
+from hearsay.checker.by_workload.counter import is_impossible_sum
+from hearsay.checker.linearizability.explanation.phrases import Explanation, OpDescriber, Proof
 from hearsay.histories.calls.call import Failed, Increment, Ok, Put, Read
-from hearsay.histories.op import FOREVER, Op, precedes
+from hearsay.histories.op import Op, precedes
 from hearsay.histories.text.notation import time_formatter_for
 
 _EARLIER_MAX: Final = 32
 _LATER_MAX: Final = 8
-"""Pairs are chosen among this many answers before and after the impossible one."""
+"""Pairs are chosen among this many answers before and after the impossible one; guesses."""
 
 
 class _Addition(Struct, frozen=True, eq=False):
-    """An op that adds ``delta``, certainly or perhaps; its answer may show the sum ``after``."""
+    """An op that adds ``delta``, certainly or perhaps."""
 
     op: Op
     delta: int
-    after: int | None
     is_certain: bool = True
+
+
+class _Answer(_Addition, frozen=True, eq=False, kw_only=True):
+    """An addition whose answer shows the sum ``after`` it.  A read adds 0."""
+
+    after: int
 
     @property
     def before(self) -> int:
-        """Return the sum just before the op; this means something only if ``after`` is known."""
-        return (self.after or 0) - self.delta
+        return self.after - self.delta
+
+
+class _Rank(NamedTuple):
+    """The sort key of a proof: the lowest is the best."""
+
+    is_other_than_lost_update: bool
+    completed: int
+    are_answers_concurrent: bool
+    length: int
 
 
 class _Contradiction(NamedTuple):
     """Two answers that fit in neither order, and the writes that are needed to show it."""
 
-    earlier: _Addition
-    later: _Addition
+    earlier: _Answer
+    later: _Answer
     between: list[Op]
 
 
-def explain_sums(ops: Sequence[Op], culprit: Op, noun: str) -> tuple[Explanation, list[Op]] | None:
+def explain_sums(ops: Sequence[Op], culprit: Op, noun: str) -> Proof | None:
     """Explain why two answers near ``culprit`` contradict each other; return None if none do.
 
-    ``noun`` names the number: "sum" or "version". The list has the proof, and ends with the answer
-    to blame. A lost update is preferred, and then the earliest and shortest proof.
+    ``noun`` names the number: "sum" or "version".
     """
 
-    def rank(found: _Contradiction) -> tuple[bool, int, bool, int]:
+    def rank(found: _Contradiction) -> _Rank:
         earlier, later, between = found
-        is_preferred = _is_lost_update(earlier, later) and not precedes(culprit, later.op)
-        are_concurrent = not precedes(earlier.op, later.op)
-        return not is_preferred, later.op.completed, are_concurrent, len(between)
+        # A lost update after the culprit is another violation, and so gets no preference.
+        is_lost_update = _is_lost_update(earlier, later) and not precedes(culprit, later.op)
+        return _Rank(
+            is_other_than_lost_update=not is_lost_update,
+            completed=later.op.completed,
+            are_answers_concurrent=not precedes(earlier.op, later.op),
+            length=len(between),
+        )
 
     best = min(_contradictions(ops, culprit), key=rank, default=None)
     if best is None:
@@ -80,23 +97,25 @@ def explain_sums(ops: Sequence[Op], culprit: Op, noun: str) -> tuple[Explanation
             f" {noun} {one.before}"
         )
         description = f"{brief}, and nothing between them can have brought that {noun} back"
-        return Explanation(symptom, description, "Lost update", brief), proof
+        return Proof(Explanation(symptom, description, "Lost update", brief), proof)
     description = (
         f"the {noun} was {one.after} after {describer.noun_phrase(one.op)}, and {other.before} when"
         f" {describer.noun_phrase(other.op)} took effect; but the writes that can have come"
-        f" between them do not add up to {other.before - (one.after or 0)}"
+        f" between them do not add up to {other.before - one.after}"
     )
     brief = describer.action(other.op)
-    return Explanation(symptom, description, "Impossible answer", brief, is_generic=True), proof
+    return Proof(
+        Explanation(symptom, description, "Impossible answer", brief, is_generic=True), proof
+    )
 
 
 def _contradictions(ops: Sequence[Op], culprit: Op) -> Iterator[_Contradiction]:
     """Yield the pairs of answers near ``culprit`` that contradict each other."""
     additions = list(_additions(ops))
-    answers = [addition for addition in additions if addition.after is not None]
+    answers = [addition for addition in additions if isinstance(addition, _Answer)]
     answers.sort(key=lambda answer: answer.op.completed)
-    at = sum(answer.op.completed < culprit.completed for answer in answers)
-    near = answers[max(at - _EARLIER_MAX, 0) : at + _LATER_MAX]
+    middle = bisect_left(answers, culprit.completed, key=lambda answer: answer.op.completed)
+    near = answers[max(middle - _EARLIER_MAX, 0) : middle + _LATER_MAX]
     if not near:
         return
 
@@ -107,18 +126,19 @@ def _contradictions(ops: Sequence[Op], culprit: Op) -> Iterator[_Contradiction]:
         if addition.delta and began <= addition.op.completed and addition.op.invoked <= ended
     ]
 
-    for later, earlier in combinations(reversed(near), 2):
-        if later.op.completed < culprit.completed:
-            continue
-        forth = _refute(earlier, later, writes)
-        if forth is None:
-            continue
-        back = _refute(later, earlier, writes)
-        if back is not None:
-            yield _Contradiction(earlier, later, list(dict.fromkeys(forth + back)))
+    while near and near[-1].op.completed >= culprit.completed:
+        later = near.pop()
+        for earlier in reversed(near):
+            against_order = _writes_that_refute_order(earlier, later, writes)
+            if against_order is None:
+                continue
+            against_reverse = _writes_that_refute_order(later, earlier, writes)
+            if against_reverse is not None:
+                between = list(dict.fromkeys(against_order + against_reverse))
+                yield _Contradiction(earlier, later, between)
 
 
-def _is_lost_update(one: _Addition, other: _Addition) -> bool:
+def _is_lost_update(one: _Answer, other: _Answer) -> bool:
     return bool(one.delta and other.delta) and one.before == other.before
 
 
@@ -129,28 +149,34 @@ def _additions(ops: Sequence[Op]) -> Iterator[_Addition]:
             case (_, Failed()) | (Put(), Ok(values=(False,))):
                 pass
             case Put(version=version), Ok(values=(True,)):
-                yield _Addition(op, delta=1, after=version + 1)
+                yield _Answer(op, delta=1, after=version + 1)
             case Put(), _:
-                yield _Addition(op, delta=1, after=None, is_certain=False)
+                yield _Addition(op, delta=1, is_certain=False)
             case Increment(by=by), Ok(values=(int(after),)):
-                yield _Addition(op, delta=by, after=after)
+                yield _Answer(op, delta=by, after=after)
             case Increment(by=by), outcome:
-                yield _Addition(op, delta=by, after=None, is_certain=isinstance(outcome, Ok))
-            case Read(), Ok(values=((int() | None) as after,) | ((_, int(after)),)):
-                # A counter returns its sum or nil, and a register returns (value, version).
-                yield _Addition(op, delta=0, after=after or 0)
+                yield _Addition(op, delta=by, is_certain=isinstance(outcome, Ok))
+            case Read(), Ok(values=((int() | None) as total,)):  # A counter.
+                yield _Answer(op, delta=0, after=total or 0)
+            case Read(), Ok(values=((_, int(version)),)):  # A register.
+                yield _Answer(op, delta=0, after=version)
             case _:
                 pass
 
 
-def _refute(first: _Addition, second: _Addition, writes: Sequence[_Addition]) -> list[Op] | None:
-    """Return the writes which show that ``second`` cannot come after ``first``; None if it can."""
+def _writes_that_refute_order(
+    first: _Answer, second: _Answer, writes: Sequence[_Addition]
+) -> list[Op] | None:
+    """Return the writes which show that ``second`` cannot come after ``first``.
+
+    The list is empty if no write is needed to show that.  Return None if it can come after it.
+    """
     if precedes(second.op, first.op):
         return []
 
     between = [write for write in writes if _may_come_between(first, write, second)]
-    gap = second.before - (first.after or 0)
-    if gap and all(gap * write.delta < 0 for write in between):
+    gap = second.before - first.after
+    if gap and not any(_narrows(gap, write) for write in between):
         return []  # Every write leads further away, so none needs to be shown.
 
     certain = [
@@ -160,18 +186,20 @@ def _refute(first: _Addition, second: _Addition, writes: Sequence[_Addition]) ->
     ]
     gap -= sum(write.delta for write in certain)
     optional = {*between} - {*certain}
-    if can_add_up_to(gap, [write.delta for write in optional]) is not False:
+    if not is_impossible_sum(gap, [write.delta for write in optional]):
         return None
 
     # The optional writes need to be shown only if one of them narrows the gap.
-    narrows_gap = any(gap * write.delta > 0 for write in optional)
+    narrows_gap = any(_narrows(gap, write) for write in optional)
     shown = between if narrows_gap else certain
     return [write.op for write in shown]
 
 
-def _may_come_between(first: _Addition, write: _Addition, second: _Addition) -> bool:
+def _narrows(gap: int, write: _Addition) -> bool:
+    return (gap > 0 and write.delta > 0) or (gap < 0 and write.delta < 0)
+
+
+def _may_come_between(first: _Answer, write: _Addition, second: _Answer) -> bool:
     if write is first or write is second:
         return False
-    if precedes(write.op, first.op) and write.op.completed != FOREVER:
-        return False
-    return not precedes(second.op, write.op)
+    return not precedes(write.op, first.op) and not precedes(second.op, write.op)

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 
 from hearsay.checker import symptoms
-from hearsay.checker.linearizability.explanation.phrases import Explanation, OpDescriber
+from hearsay.checker.linearizability.explanation.phrases import Explanation, OpDescriber, Proof
 from hearsay.checker.models.text import text_of
 from hearsay.histories.calls.call import (
     Append,
@@ -23,7 +23,7 @@ from hearsay.histories.text.notation import (
 
 def explain_stale_text(
     ops: Sequence[Op], evidence: Sequence[Op], read: Op, clock: TimeFormatter
-) -> tuple[Explanation, list[Op]] | None:
+) -> Proof | None:
     """Explain that ``read`` misses an update, and return the few ops that prove it; else None.
 
     The object is a string that clients overwrite and append to. A read of "abc" must stem from a
@@ -71,5 +71,5 @@ def explain_stale_text(
                 "Missed write",
                 f"process {read.process} missed {missed}",
             )
-            return explanation, [*prefix_writes[-1:], update, read]
+            return Proof(explanation, [*prefix_writes[-1:], update, read])
     return None

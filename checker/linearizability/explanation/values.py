@@ -19,7 +19,7 @@ from hearsay.checker.linearizability.explanation.phrases import (
     Explanation,
     OpDescriber,
     call_noun,
-    describe_found,
+    describe_needed_value,
     describe_seen,
     describe_written,
     explain_failed,
@@ -47,7 +47,7 @@ def explain_value(
         clock: Formats moments.
     """
     index = _ValueIndex(ops, model)
-    swaps = [op for op in evidence if index.replaces(op)]
+    swaps = [op for op in evidence if index.is_swap(op)]
     explainer = _ValueExplainer(evidence, swaps, index, OpDescriber(clock), clock)
     explainers: tuple[Callable[[Op], Explanation | None], ...] = (
         explainer.explain_unwritten,
@@ -71,7 +71,7 @@ def explain_unwritten_values(
     """Yield each of ``ops`` that saw a value which nobody wrote, or only calls that failed."""
     index = _ValueIndex(ops, model)
     for op in ops:
-        if index.value_seen(op) is not None and not index.is_written(op):
+        if index.value_seen(op) is not None and not index.saw_written_value(op):
             clock = time_formatter_for((op,))
             explainer = _ValueExplainer((op,), (), index, OpDescriber(clock), clock)
             if explanation := explainer.explain_unwritten(op) or explainer.explain_failed_write(op):
@@ -92,7 +92,7 @@ def describe_sources(ops: Sequence[Op], op: Op, model: ValueModel, clock: TimeFo
         describer.noun_phrase(source) + unknown_outcome_suffix(source)
         for source in index.possible_sources(op)
     ]
-    if index.is_initial(op):
+    if index.saw_initial_value(op):
         sources.insert(0, "the start")
     if not sources:
         return ""
@@ -121,7 +121,11 @@ class _ValueExplainer:
     clock: TimeFormatter
 
     def explain_unwritten(self, op: Op) -> Explanation | None:
-        if self.index.is_initial(op) or self.index.writers(op) or self.index.failed_writers(op):
+        if (
+            self.index.saw_initial_value(op)
+            or self.index.writers_of_seen(op)
+            or self.index.failed_writers_of_seen(op)
+        ):
             return None
         return Explanation(
             symptoms.FROM_NOWHERE,
@@ -131,16 +135,16 @@ class _ValueExplainer:
         )
 
     def explain_failed_write(self, op: Op) -> Explanation | None:
-        failed = self.index.failed_writers(op)
-        if self.index.is_initial(op) or self.index.writers(op) or not failed:
+        failed = self.index.failed_writers_of_seen(op)
+        if self.index.saw_initial_value(op) or self.index.writers_of_seen(op) or not failed:
             return None
         return explain_failed(
             self.describer.timed_action(op), self.describer.brief_action(op), failed, self.describer
         )
 
     def explain_future_read(self, op: Op) -> Explanation | None:
-        sources = self.index.writers(op)
-        if self.index.is_initial(op) or not sources:
+        sources = self.index.writers_of_seen(op)
+        if self.index.saw_initial_value(op) or not sources:
             return None
         first = min(sources, key=lambda source: source.invoked)
         if first.invoked <= op.completed:
@@ -157,27 +161,20 @@ class _ValueExplainer:
     def explain_overwritten(self, op: Op) -> Explanation | None:
         """Explain a stale read: the value that ``op`` saw was overwritten before ``op`` began."""
         value = describe_seen(op)
-        sources_end = self.index.sources_completed_at(op)
-        for other in sorted(self.evidence, key=lambda cited: cited.invoked):
-            if other.invoked < sources_end or not precedes(other, op):
+        for overwrite in sorted(self.evidence, key=lambda cited: cited.invoked):
+            if not self.index.shows_overwritten(op, overwrite):
                 continue
-            held = self.index.value_after(other)
-            if held is None or held == self.index.value_seen(op):
-                continue
-            if not self.index.is_written_before(op, other):
-                continue
-
-            # ``other`` shows a different value, after the write of the old one and before ``op``.
-            sources = self.index.writers(op)
+            sources = self.index.writers_of_seen(op)
             again = f"nothing wrote {value} again" if sources else f"nothing ever wrote {value}"
             if any(source.invoked > op.completed for source in sources):
                 again += " until later"
             finished = (
                 f"{self.describer.timed_action(op)},"
-                f" although {self.describer.noun_phrase(other)} had finished at "
-                f"{self.clock(other.completed)}, before the {call_noun(op.call)} began, and {again}"
+                f" although {self.describer.noun_phrase(overwrite)} had finished at "
+                f"{self.clock(overwrite.completed)}, before the {call_noun(op.call)} began,"
+                f" and {again}"
             )
-            return self._old_value(op, other, finished)
+            return self._old_value(op, overwrite, finished)
         return None
 
     def explain_replaced(self, op: Op) -> Explanation | None:
@@ -185,7 +182,7 @@ class _ValueExplainer:
 
         This applies only if ``op`` and the compare-and-set provably saw the same write.
         """
-        if self.index.is_initial(op):
+        if self.index.saw_initial_value(op):
             return None
         seen = self.index.value_seen(op)
         for other in self.swaps:
@@ -206,13 +203,18 @@ class _ValueExplainer:
         return None
 
     def _old_value(self, op: Op, other: Op, description: str) -> Explanation:
-        """Explain that ``op`` missed ``other``; that is a stale read if the new value came back."""
-        later = self.index.seen_after(other, op)
-        severity, ending = None, "was never seen again, so it may be lost"
-        if self.index.value_after(other) in later:
+        """Explain that ``op`` missed ``other``, and say whether the newer value came back.
+
+        The symptom is a lost write even so.  ``violations.py`` changes it to a stale read if the
+        misses of all keys show that.
+        """
+        seen_later = self.index.values_seen_since(op, missed=other)
+        if self.index.value_after(other) in seen_later:
             severity, ending = Severity.STALE_READ, "came back"
-        elif set(later) == {self.index.value_seen(op)}:
+        elif set(seen_later) == {self.index.value_seen(op)}:
             severity, ending = Severity.LOSS, "is missing from all later answers, too"
+        else:
+            severity, ending = None, "was never seen again, so it may be lost"
         found = "read" if isinstance(op.call, Read) else "found"
         return Explanation(
             symptoms.LOST_WRITE,
@@ -225,12 +227,12 @@ class _ValueExplainer:
 
     def explain_lost_update(self, op: Op) -> Explanation | None:
         """Explain that more compare-and-sets replaced a value than there were writes of it."""
-        if not self.index.replaces(op):
+        if not self.index.is_swap(op):
             return None
         conflicting = [
             swap for swap in self.swaps if self.index.value_seen(swap) == self.index.value_seen(op)
         ]
-        times = self.index.count_origins(op, self.index.writers(op))
+        times = self.index.count_origins(op, self.index.writers_of_seen(op))
         if len(conflicting) <= times:
             return None
 
@@ -256,17 +258,19 @@ class _ValueExplainer:
         values linked by compare-and-sets). The second zone fits neither before nor after the first.
         """
         one_values, other_values = self._values_of(one, model), self._values_of(other, model)
-        begun = (
+        held_from = (
             "the start"
             if one.first is None
             else f"{self.clock(one.latest_start)},"
             f" when {self.describer.noun_phrase(one.first)} had finished,"
         )
-        until = f"{self.clock(one.earliest_end)}, when {self.describer.noun_phrase(one.last)} began"
-        after = (
+        held_until = (
+            f"{self.clock(one.earliest_end)}, when {self.describer.noun_phrase(one.last)} began"
+        )
+        why_not_before = (
             f"{self.describer.noun_phrase(other.last)} began at {self.clock(other.earliest_end)}"
         )
-        before = (
+        why_not_after = (
             f"the register began with {other_values}"
             if other.first is None
             else f"{self.describer.noun_phrase(other.first)} had finished"
@@ -274,9 +278,10 @@ class _ValueExplainer:
         )
         return Explanation(
             symptoms.LOST_WRITE,
-            f"the register must have held {one_values} from {begun}"
-            f" to {until}. That leaves no time for "
-            f"{other_values}: {after}, and {before} (each value was written only once)",
+            f"the register must have held {one_values} from {held_from}"
+            f" to {held_until}. That leaves no time for "
+            f"{other_values}: {why_not_before}, and {why_not_after}"
+            " (each value was written only once)",
             "Two values at the same time",
             f"the register held {other_values} at a time when it must have held {one_values}",
         )
@@ -285,8 +290,10 @@ class _ValueExplainer:
         """Name the register's values in the period ``zone``, such as "3" or "2 and then 5"."""
         names: dict[Hashable, str] = {}
         for op in self.evidence:
-            names[model.installs(op.call, answer_of(op))] = describe_written(op.call)
-            names[model.needs(op.call, answer_of(op))] = describe_found(op)
+            if (written := model.installs(op.call, answer_of(op))) is not None:
+                names[written] = describe_written(op.call)
+            if (needed := model.needs(op.call, answer_of(op))) is not None:
+                names[needed] = describe_needed_value(op)
         return " and then ".join(names[value] for value in zone.values if value in names)
 
 
@@ -317,24 +324,24 @@ class _ValueIndex:
         """Return the value that ``op`` saw, or None if it was not answered or saw no value."""
         return self._model.needs(op.call, op.outcome) if isinstance(op.outcome, Ok) else None
 
-    def replaces(self, op: Op) -> bool:
+    def is_swap(self, op: Op) -> bool:
         """Return whether ``op`` is a successful compare-and-set that changed the value."""
         installed = self._model.installs(op.call, answer_of(op))
         return installed is not None and self.value_seen(op) not in (None, installed)
 
-    def is_initial(self, op: Op) -> bool:
+    def saw_initial_value(self, op: Op) -> bool:
         return self.value_seen(op) == self._model.initial
 
-    def is_written(self, op: Op) -> bool:
+    def saw_written_value(self, op: Op) -> bool:
         return self.value_seen(op) in self._writers
 
-    def writers(self, op: Op) -> list[Op]:
+    def writers_of_seen(self, op: Op) -> list[Op]:
         """Return the other ops that may have written the value that ``op`` saw."""
         return [writer for writer in self._writers.get(self.value_seen(op), []) if writer is not op]
 
     def count_origins(self, op: Op, writers: Sequence[Op]) -> int:
         """Count ``writers``, and also the initial state if ``op`` saw the initial value."""
-        return len(writers) + 1 if self.is_initial(op) else len(writers)
+        return len(writers) + 1 if self.saw_initial_value(op) else len(writers)
 
     def possible_sources(self, op: Op) -> list[Op]:
         """Return the writes that ``op`` may have read from, given their values and timing.
@@ -346,7 +353,7 @@ class _ValueIndex:
             self._sources = SourceIndex(self._ops, self._model)
         return [self._ops[position] for position in self._sources.of(op)]
 
-    def failed_writers(self, op: Op) -> list[Op]:
+    def failed_writers_of_seen(self, op: Op) -> list[Op]:
         """Return the failed or refused calls that had tried to write what ``op`` saw."""
         failed = self._failed.get(self.value_seen(op), [])
         return [writer for writer in failed if writer is not op and not precedes(op, writer)]
@@ -358,13 +365,13 @@ class _ValueIndex:
         installed = self._model.installs(op.call, op.outcome)
         return self.value_seen(op) if installed is None else installed
 
-    def seen_after(self, newer: Op, op: Op) -> list[Hashable]:
-        """Return the values that were seen by the other calls that did not precede ``op``.
+    def values_seen_since(self, op: Op, missed: Op) -> list[Hashable]:
+        """Return the values that other calls saw from the stale answer ``op`` on.
 
-        Calls that may have got the value of ``newer`` from a later write do not count.
+        If ``op`` has ``missed`` a write of 7, stop when somebody begins to write 7 again.
         """
-        writers = self._writers.get(self.value_after(newer), ())
-        rewrites = (writer for writer in writers if writer.index > newer.index)
+        writers = self._writers.get(self.value_after(missed), ())
+        rewrites = (writer for writer in writers if writer.index > missed.index)
         rewritten_ns = min((rewrite.invoked for rewrite in rewrites), default=FOREVER)
 
         values = []
@@ -375,20 +382,13 @@ class _ValueIndex:
                 values.append(seen)
         return values
 
-    def sources_completed_at(self, op: Op) -> Nanos:
-        """Return the time from which to look for an op that overwrote the value that ``op`` saw.
+    def shows_overwritten(self, op: Op, other: Op) -> bool:
+        """Return whether ``other`` shows another value between ``op`` and the write that it saw."""
+        if not precedes(other, op) or self.value_after(other) in (None, self.value_seen(op)):
+            return False
+        return self._is_written_before(op, other)
 
-        Say that ``op`` read 3. If several writes may have supplied the 3, return the time at which
-        the last of them completed. If 3 has only one origin (a write or the initial state), return
-        0, to search the whole history. Any earlier read of 3 then proves that this one write had
-        taken effect, even if it had not completed yet.
-        """
-        sources = self._writers_invoked_in_time(op)
-        if self.count_origins(op, sources) == 1:
-            return Nanos(0)
-        return max((source.completed for source in sources), default=Nanos(0))
-
-    def is_written_before(self, op: Op, other: Op) -> bool:
+    def _is_written_before(self, op: Op, other: Op) -> bool:
         """Return whether the value that ``op`` saw was certainly written before ``other`` began.
 
         That holds if all writes of the value had completed by then. It also holds if the value has
@@ -402,4 +402,4 @@ class _ValueIndex:
         return self.count_origins(op, sources) == 1 and seen_first < other.invoked
 
     def _writers_invoked_in_time(self, op: Op) -> list[Op]:
-        return [writer for writer in self.writers(op) if writer.invoked <= op.completed]
+        return [writer for writer in self.writers_of_seen(op) if writer.invoked <= op.completed]

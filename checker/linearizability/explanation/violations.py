@@ -12,7 +12,6 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Mapping
 from dataclasses import replace
-from functools import partial
 from itertools import islice, takewhile
 from typing import Final, TypeAlias
 
@@ -39,7 +38,7 @@ from hearsay.histories.op import FOREVER
 _Proof: TypeAlias = PatternCounterexample | SearchCounterexample
 
 _EXPLAINED_MAX: Final = 100
-"""At most this many keys are explained in the search for the earliest violation."""
+"""At most this many keys are explained in the search for the earliest violation; a guess."""
 
 
 def explain_violations(
@@ -55,51 +54,66 @@ def explain_violations(
     stand in for them, so that the verdict's count is right.
     """
     violations = dict(sorted(proofs.items(), key=lambda item: _noticed_at(item[1])))
-    shown: list[Anomaly] = []
-    earliest_ns: int = FOREVER
-    for key, proof in islice(violations.items(), _EXPLAINED_MAX):
-        # A key that is not shown must not hide the first violation.
-        if len(shown) >= SHOWN_MAX and (_noticed_at(proof) >= earliest_ns or budget.deadline()):
-            break
-        shown.append(_explain(key, parts[key], proof, model, budget))
-        earliest_ns = min(earliest_ns, visible_at(shown[-1], history) or FOREVER)
-    omitted = len(violations) - len(shown)
+    explained = _explain_earliest(history, violations, parts, model, budget)
     if isinstance(model, GuardedModel):
-        return shown + shown[-1:] * omitted
+        return _padded_to(explained, len(violations))
 
-    def keys_until_deadline() -> Iterator[str]:
+    def parts_until_deadline() -> Iterator[tuple[str, History]]:
         """Yield the keys that are shown, and then others while there is time."""
-        keys = iter(violations)
-        yield from islice(keys, SHOWN_MAX)
-        yield from takewhile(lambda _: not budget.deadline(), keys)
+        remaining = ((key, parts[key]) for key in violations)
+        yield from islice(remaining, SHOWN_MAX)
+        yield from takewhile(lambda _: not budget.deadline(), remaining)
 
     # One key alone may not tell a lost write from a stale read, so look at the misses of all keys.
-    reported = {anomaly.symptom for anomaly in shown}
     hidden: dict[str, Anomaly] = {}
-    if symptoms.LOST_WRITE in reported:
-        misses = symptoms.MissedWrites(
-            history, ((key, parts[key]) for key in keys_until_deadline()), model
-        )
+    if any(anomaly.symptom == symptoms.LOST_WRITE for anomaly in explained):
+        misses = symptoms.MissedWrites(history, parts_until_deadline(), model)
         if misses.are_stale_reads():
-            stale = partial(replace, symptom=symptoms.STALE_READ)
-            shown = [
-                stale(anomaly) if anomaly.symptom == symptoms.LOST_WRITE else anomaly
-                for anomaly in shown
-            ]
-            reported = {anomaly.symptom for anomaly in shown}
+            explained = list(map(_lost_write_as_stale_read, explained))
             if loss := misses.lost_in_a_crash():
                 hidden[symptoms.LOST_WRITE] = explain_loss(loss)
 
     # Only a key's first flaw was explained, and that may hide a later one with another symptom.
-    for key in keys_until_deadline():
-        for anomaly in explain_origins(key, parts[key], model):
+    for key, part in parts_until_deadline():
+        for anomaly in explain_origins(key, part, model):
             hidden.setdefault(anomaly.symptom, anomaly)
+    reported = {anomaly.symptom for anomaly in explained}
     others = [anomaly for symptom, anomaly in hidden.items() if symptom not in reported]
-    return [_with_final_severity(anomaly) for anomaly in shown + shown[-1:] * omitted + others]
+    return list(map(_as_loss_if_not_stale, _padded_to(explained, len(violations)) + others))
 
 
-def _with_final_severity(anomaly: Anomaly) -> Anomaly:
-    # All misses together have shown that such a write is gone, if its own key could not.
+def _explain_earliest(
+    history: History,
+    violations: Mapping[str, _Proof],
+    parts: Mapping[str, History],
+    model: Model[State],
+    budget: Budget,
+) -> list[Anomaly]:
+    """Explain as many keys as a verdict shows, and more while one may have the first violation."""
+    explained: list[Anomaly] = []
+    earliest_ns: int = FOREVER
+    for key, proof in islice(violations.items(), _EXPLAINED_MAX):
+        has_enough = len(explained) >= SHOWN_MAX
+        may_be_earliest = _noticed_at(proof) < earliest_ns
+        if has_enough and (not may_be_earliest or budget.deadline()):
+            break
+        explained.append(_explain(key, parts[key], proof, model, budget))
+        earliest_ns = min(earliest_ns, visible_at(explained[-1], history) or FOREVER)
+    return explained
+
+
+def _padded_to(anomalies: list[Anomaly], count: int) -> list[Anomaly]:
+    """Repeat the last of ``anomalies`` until there are ``count``."""
+    return anomalies + anomalies[-1:] * (count - len(anomalies))
+
+
+def _lost_write_as_stale_read(anomaly: Anomaly) -> Anomaly:
+    is_lost_write = anomaly.symptom == symptoms.LOST_WRITE
+    return replace(anomaly, symptom=symptoms.STALE_READ) if is_lost_write else anomaly
+
+
+def _as_loss_if_not_stale(anomaly: Anomaly) -> Anomaly:
+    """Stale reads have their own symptom by now, so a write that is still called lost is a loss."""
     if anomaly.symptom == symptoms.LOST_WRITE and anomaly.severity == Severity.MISSED_WRITE:
         return replace(anomaly, severity=Severity.LOSS)
     return anomaly
@@ -117,23 +131,29 @@ def _explain(
     """Return the anomaly of one key, with the smallest proof that can be found."""
     if isinstance(proof, PatternCounterexample):
         found = explain(
-            key, part, None, model, budget, within=proof.evidence, culprits=proof.culprits
+            key, part, None, model, budget, known_proof=proof.evidence, culprits=proof.culprits
         )
     elif isinstance(model, GuardedModel):
-        return explain_by_states(key, part, proof, model, budget)
+        return explain_by_states(key, part, proof.op, model, budget)
     else:
         found = explain(key, part, proof, model, budget)
-    # ``order`` is empty if no valid order of the earlier operations is known.
-    if len(found.evidence) <= READABLE_OPS_MAX or not found.order:
-        return found
+    is_too_long = len(found.evidence) > READABLE_OPS_MAX
+    return _shorten(found, key, part, model, budget) if is_too_long else found
 
-    # The proof is too long to read, so show only the ops around the impossible answer.
-    # ``explain_by_states`` searches again, and uses only the op of this counterexample.
-    culprit = SearchCounterexample(op=part.op(found.culprit or 0), explained=0, dead_ends=())
-    short = explain_by_states(key, part, culprit, model, budget)
+
+def _shorten(
+    found: Anomaly, key: str, part: History, model: Model[State], budget: Budget
+) -> Anomaly:
+    """Show only the ops around the impossible answer, if the ones before it have a known order."""
+    if not found.order:
+        return found
+    assert found.culprit is not None, "``explain`` always blames an op"
+    short = explain_by_states(key, part, part.op(found.culprit), model, budget)
     if not short.order or short.culprit != found.culprit:
         return found
-    if found.why:  # ``found`` has only a generic explanation, so that of ``short`` replaces it.
+
+    is_generic = bool(found.why)  # Its headline does not say why the answer is impossible.
+    if is_generic:
         return replace(short, symptom=found.symptom)
     failed = (index for index in found.evidence if isinstance(part.op(index).outcome, Failed))
     return replace(found, evidence=tuple(sorted({*short.evidence, *failed})), given=short.given)

@@ -15,10 +15,10 @@ from typing import Final
 
 from hearsay.base.units import Nanos
 from hearsay.checker.interface.model import ValueModel
-from hearsay.histories.calls.call import Failed, Ok
+from hearsay.histories.calls.call import Failed, Indeterminate, Ok
 from hearsay.histories.op import Op, answer_of
 
-_START: Final = Nanos(-1)
+_BEFORE_HISTORY: Final = Nanos(-1)
 
 
 @dataclass(frozen=True, slots=True)
@@ -40,7 +40,7 @@ class Zone:
 
     @property
     def latest_start(self) -> Nanos:
-        return _START if self.first is None else self.first.completed
+        return _BEFORE_HISTORY if self.first is None else self.first.completed
 
     @property
     def earliest_end(self) -> Nanos:
@@ -74,36 +74,43 @@ def conflicting_zones(
 
 
 def _zones(ops: Sequence[Op], evidence: Sequence[Op], model: ValueModel) -> list[Zone]:
-    installed = Counter(
-        model.installs(op.call, answer_of(op)) for op in ops if not isinstance(op.outcome, Failed)
-    )
-    installed[model.initial] += 1
+    zones = (_zone(tuple(chain), evidence, model) for chain in _chains(ops, evidence, model))
+    return [zone for zone in zones if zone is not None]
 
-    # Map each value that was written only once to its chain, which a compare-and-set extends.
-    chains: dict[Hashable, list[Hashable]] = {}
+
+def _chains(ops: Sequence[Op], evidence: Sequence[Op], model: ValueModel) -> list[list[Hashable]]:
+    """Group the values of ``evidence`` that were written once, as compare-and-sets link them."""
+    written_once = _values_written_once(ops, model)
     seen = {model.needs(op.call, op.outcome) for op in evidence if isinstance(op.outcome, Ok)}
+    chain_of: dict[Hashable, list[Hashable]] = {}
     for op in evidence:
         found = model.needs(op.call, answer_of(op))
         written = model.installs(op.call, answer_of(op))
         # An indeterminate op happened if somebody saw the value that only this op installs.
-        happened = isinstance(op.outcome, Ok) or (
-            not isinstance(op.outcome, Failed) and written in seen and installed[written] == 1
-        )
-        if not happened:
+        is_confirmed = isinstance(op.outcome, Indeterminate) and written in seen & written_once
+        if not (isinstance(op.outcome, Ok) or is_confirmed):
             continue
-        op_chains = [
-            chains.setdefault(value, [value])
-            for value in (found, written)
-            if value is not None and installed[value] == 1
-        ]
-        if len(op_chains) == 2 and op_chains[0] is not op_chains[1]:
-            op_chains[0].extend(op_chains[1])
-            for value in op_chains[1]:
-                chains[value] = op_chains[0]
 
-    distinct = {id(chain): chain for chain in chains.values()}
-    zones = (_zone(tuple(chain), evidence, model) for chain in distinct.values())
-    return [zone for zone in zones if zone is not None]
+        for value in (found, written):
+            if value in written_once:
+                chain_of.setdefault(value, [value])
+        if found in written_once and written in written_once:  # It is a compare-and-set.
+            old_chain, new_chain = chain_of[found], chain_of[written]
+            if old_chain is not new_chain:
+                old_chain.extend(new_chain)
+                chain_of.update(dict.fromkeys(new_chain, old_chain))
+
+    chains_by_first_value = {chain[0]: chain for chain in chain_of.values()}
+    return list(chains_by_first_value.values())
+
+
+def _values_written_once(ops: Sequence[Op], model: ValueModel) -> set[Hashable]:
+    """Return the values that have only one origin: one write, or the initial state."""
+    write_counts = Counter(
+        model.installs(op.call, answer_of(op)) for op in ops if not isinstance(op.outcome, Failed)
+    )
+    write_counts[model.initial] += 1
+    return {value for value, count in write_counts.items() if count == 1 and value is not None}
 
 
 def _zone(values: tuple[Hashable, ...], evidence: Sequence[Op], model: ValueModel) -> Zone | None:

@@ -28,19 +28,20 @@ _LEVELS: Final = ("strong-session-serializable",)
 
 def check_as_transactions(history: History, model: Model[Any], budget: Budget) -> Verdict | None:
     """Return the verdict on the transactions, or ``None`` if the calls cannot be translated."""
-    is_list = type(model) is AppendList
-    if is_list or type(model) is MultiRegister:
+    if type(model) is AppendList or type(model) is MultiRegister:  # They need no translation.
+        is_list = type(model) is AppendList
         if _has_wrong_shape(history, is_list=is_list):
             return None
-    else:
-        initial = initial_states(history, model)
-        if not is_value_model(model):
-            return None
-        ops = _effective_ops(history, model, initial)
-        if ops is None:
-            return None
-        history = History(tuple(_register_txns(ops, model, initial)))
-    return check(history, workload="append" if is_list else "wr", models=_LEVELS, budget=budget)
+        return check(history, workload="append" if is_list else "wr", models=_LEVELS, budget=budget)
+
+    initial = initial_states(history, model)
+    if not is_value_model(model):
+        return None
+    ops = _effective_ops(history, model, initial)
+    if ops is None:
+        return None
+    txns = History(tuple(_register_txns(ops, model, initial)))
+    return check(txns, workload="wr", models=_LEVELS, budget=budget)
 
 
 def _has_wrong_shape(history: History, *, is_list: bool) -> bool:
@@ -62,22 +63,27 @@ def _effective_ops(
     Return ``None`` if one of them is a compare-and-set that may or may not have swapped, because
     its value has another source. A transaction cannot express that.
     """
-    writers: dict[tuple[str, Hashable], list[Op]] = {}
+    unvisited_writers: dict[tuple[str, Hashable], list[Op]] = {}
     for op in history.ops:
         value = model.installs(op.call, answer_of(op))
         if value is not None and not isinstance(op.outcome, Failed):
-            writers.setdefault((object_key(op.call, model), value), []).append(op)
+            unvisited_writers.setdefault((object_key(op.call, model), value), []).append(op)
 
-    ops = [op for op in history.ops if isinstance(op.outcome, Ok)]
-    for op in ops:  # The list grows, since an unknown compare-and-set needs a value, too.
+    effective = [op for op in history.ops if isinstance(op.outcome, Ok)]
+    for op in effective:  # The list grows, since an unknown compare-and-set needs a value, too.
         key, value = object_key(op.call, model), model.needs(op.call, answer_of(op))
-        sources = writers.pop((key, value), [])
+        sources = unvisited_writers.pop((key, value), [])
         unknown = [source for source in sources if not isinstance(source.outcome, Ok)]
         is_ambiguous = len(sources) > 1 or value == initial[key]
-        if is_ambiguous and any(model.needs(source.call, None) is not None for source in unknown):
+        if is_ambiguous and any(_is_swap(source, model) for source in unknown):
             return None
-        ops += unknown
-    return sorted(ops, key=lambda op: op.index)
+        effective += unknown
+    return sorted(effective, key=lambda op: op.index)
+
+
+def _is_swap(write: Op, model: ValueModel) -> bool:
+    """Return whether a write of unknown outcome is a compare-and-set: it needs a value, too."""
+    return model.needs(write.call, None) is not None
 
 
 def _register_txns(
@@ -92,13 +98,14 @@ def _register_txns(
     for op in ops:
         key, answer = object_key(op.call, model), answer_of(op)
         steps: list[MicroOp] = []
-        seen: tuple[int | None, ...] = ()
+        values_read: tuple[int | None, ...] = ()
         if (needed := model.needs(op.call, answer)) is not None:
             steps.append(Read(key))
-            seen = (number(key, needed),)
+            values_read = (number(key, needed),)
         if (written := model.installs(op.call, answer)) is not None:
             steps.append(Write(key, number(key, written)))
         # A plain write keeps its unknown outcome. An unknown compare-and-set is among ``ops`` only
         # if it must have swapped, so it gets the answer that it then had.
-        outcome = op.outcome if answer is None and not seen else Ok(*seen)
+        is_unknown_write = answer is None and needed is None
+        outcome = op.outcome if is_unknown_write else Ok(*values_read)
         yield replace_fields(op, call=Txn("", tuple(steps)), outcome=outcome)

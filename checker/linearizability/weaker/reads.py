@@ -9,10 +9,11 @@ from __future__ import annotations
 from bisect import bisect_left, bisect_right
 from collections.abc import Callable, Hashable, Mapping, Sequence
 from dataclasses import replace
+from enum import Enum, auto
 from functools import partial
 from itertools import accumulate
 from operator import attrgetter
-from typing import Final
+from typing import Final, TypeAlias
 
 from msgspec import Struct, field
 
@@ -39,8 +40,25 @@ _END: Final = attrgetter("completed")
 _CITATIONS: Final = {"monotonic reads": "Terry et al. 1994", "too stale": "Golab, Li & Shah 2011"}
 """The paper to cite for each kind of anomaly; kinds that are not listed cite Lamport 1986."""
 
-ReadRule = Callable[["RegisterWrites", Op], str | None]
-"""A callback that says why a read is wrong; it returns None if right, ``EXEMPT`` if exempt."""
+_INITIAL_VALUE: Final = None
+_Origin: TypeAlias = Op | None
+"""Where a value came from: a write, or ``_INITIAL_VALUE``."""
+
+
+class _Exemption(Enum):
+    EXEMPT = auto()
+    """Any answer of this read would be legal."""
+
+
+ReadRule = Callable[["RegisterWrites", Op], str | _Exemption | None]
+"""A callback that says why a read is wrong; it returns None if the read is right."""
+
+
+class _Overwrite(Struct, gc=False):
+    """A value was certainly overwritten ``at`` this time; ``FOREVER`` and None if it never was."""
+
+    at: Nanos
+    by: Op | None
 
 
 class RegisterWrites:
@@ -84,46 +102,52 @@ class RegisterWrites:
 
         Return None if the value has no possible source: neither a write nor the initial state.
         """
-        return max((self._overwritten(write, op)[0] for write in self._origins(op)), default=None)
+        return max(
+            (self._overwrite_of(origin, op).at for origin in self._origins(op)), default=None
+        )
 
     def stale_read_proof(self, op: Op) -> list[Op]:
         """Return the ``sources`` of a stale read, and writes that had overwritten all of them."""
         overwriters: list[Op] = []
         # Whatever overwrites the last source usually overwrites the earlier ones, too.
-        for write in reversed(self._origins(op)):
-            if not any(write is None or precedes(write, other) for other in overwriters):
-                _, overwriter = self._overwritten(write, op)
+        for origin in reversed(self._origins(op)):
+            is_covered = any(_overwrites(write, origin) for write in overwriters)
+            if not is_covered:
+                overwriter = self._overwrite_of(origin, op).by
                 assert overwriter is not None, "the read is stale"
                 overwriters.append(overwriter)
         return [*self.sources(op), *overwriters]
 
-    def _origins(self, op: Op) -> Sequence[Op | None]:
-        """Return the ``sources`` of ``op``, after a None if it may have seen the initial value."""
-        return [None, *self.sources(op)] if self.is_initial(op) else self.sources(op)
+    def _origins(self, op: Op) -> Sequence[_Origin]:
+        return [_INITIAL_VALUE, *self.sources(op)] if self.is_initial(op) else self.sources(op)
 
-    def _overwritten(self, write: Op | None, read: Op) -> tuple[Nanos, Op | None]:
-        """Return by when ``write`` was certainly overwritten for ``read``, and by which write.
-
-        Pass None to ask about the initial value.  Return (``FOREVER``, None) if it never was.
-        """
-        later = bisect_right(self._starts, _START if write is None else write.completed)
-        candidates = self._first_to_end[later : later + 1]
-        if write is not None:
-            # The next write of the same process may begin at the very instant at which this ends.
-            own = self._by_process.get(write.process, [])
-            later = bisect_right(own, write.index, key=_INDEX)
-            candidates += own[later : later + 1]
-        first = min(candidates, key=_END, default=None)
+    def _overwrite_of(self, origin: _Origin, read: Op) -> _Overwrite:
+        """Return by when the value of ``origin`` was certainly overwritten for ``read``."""
+        first = self._first_overwriter(origin)
         until = FOREVER if first is None else first.completed
 
-        # A process's own write is over before its next call begins, even at the same instant.
-        own = self._by_process.get(read.process, [])
-        earlier = bisect_left(own, read.index, key=_INDEX)
-        if earlier and until >= read.invoked:
-            last_own = own[earlier - 1]
-            if write is None or precedes(write, last_own):
-                return Nanos(read.invoked - 1), last_own
-        return until, first
+        # The reader's own write is over before the read begins, even at the same instant.
+        if until >= read.invoked:
+            readers_writes = self._by_process.get(read.process, [])
+            count = bisect_left(readers_writes, read.index, key=_INDEX)
+            if count and _overwrites(readers_writes[count - 1], origin):
+                just_before_read = Nanos(read.invoked - 1)
+                return _Overwrite(just_before_read, by=readers_writes[count - 1])
+        return _Overwrite(until, by=first)
+
+    def _first_overwriter(self, origin: _Origin) -> Op | None:
+        """Return the write that ends first among those that come after ``origin``."""
+        later = bisect_right(self._starts, _START if origin is _INITIAL_VALUE else origin.completed)
+        first = self._first_to_end[later] if later < len(self._starts) else None
+        if origin is _INITIAL_VALUE:
+            return first
+
+        # The next write of the same process may begin at the very instant at which this one ends.
+        own = self._by_process.get(origin.process, [])
+        next_own = bisect_right(own, origin.index, key=_INDEX)
+        if next_own < len(own) and (first is None or own[next_own].completed < first.completed):
+            return own[next_own]
+        return first
 
     def is_concurrent_with_a_write(self, op: Op) -> bool:
         """Return whether some write may have taken effect while ``op`` was going on."""
@@ -134,8 +158,8 @@ class RegisterWrites:
         )
 
 
-EXEMPT: Final = ""
-"""The result of a ``ReadRule`` for a read that is exempt: any answer would be legal."""
+def _overwrites(write: Op, origin: _Origin) -> bool:
+    return origin is _INITIAL_VALUE or precedes(origin, write)
 
 
 def regular(writes: RegisterWrites, op: Op) -> str | None:
@@ -150,13 +174,13 @@ def regular(writes: RegisterWrites, op: Op) -> str | None:
     return "that value had been overwritten before the read began" if until < op.invoked else None
 
 
-def safe(writes: RegisterWrites, op: Op) -> str | None:
+def safe(writes: RegisterWrites, op: Op) -> str | _Exemption | None:
     """Return why a read breaks the rule of a safe register, or None.
 
     The rule is that of ``regular``, but a read that is concurrent with a write may see anything
     (Lamport 1986).  For such a read the result is ``EXEMPT``.
     """
-    return EXEMPT if writes.is_concurrent_with_a_write(op) else regular(writes, op)
+    return _Exemption.EXEMPT if writes.is_concurrent_with_a_write(op) else regular(writes, op)
 
 
 def bounded_staleness(bound: Nanos) -> ReadRule:
@@ -181,22 +205,23 @@ def bounded_staleness(bound: Nanos) -> ReadRule:
 
 
 class _ReadProgress(Struct):
-    """The newest value that one process has seen of one key, for checking monotonic reads.
+    """What one process has seen of one key, for checking monotonic reads.
 
     Attributes:
-        began: The earliest invocation of a write that can have produced this value.
-        seen_by: The op that saw this value.
+        newest_write_began: The earliest invocation of a write that can have produced the newest
+            value that it saw.
+        newest_seen_by: The op that saw that value.
         overwritten: The values that the process knows to be overwritten, each with the ops that
             showed it: one that saw or stored the value, and one that saw it gone.
-        current: The value that the process saw or stored most recently.
-        latest: The op that did so.
+        last_value: The value that the process saw or stored most recently.
+        last_op: The op that did so.
     """
 
-    began: Nanos = _START
-    seen_by: Op | None = None
+    newest_write_began: Nanos = _START
+    newest_seen_by: Op | None = None
     overwritten: dict[Hashable, tuple[Op, ...]] = field(default_factory=dict)
-    current: Hashable | None = None
-    latest: Op | None = None
+    last_value: Hashable | None = None
+    last_op: Op | None = None
 
 
 def check_reads(history: History, model: ValueModel, rule: ReadRule, kind: str) -> Verdict:
@@ -215,7 +240,7 @@ def check_reads(history: History, model: ValueModel, rule: ReadRule, kind: str) 
             if writes.value_seen(op) is None:
                 continue
             problem = rule(writes, op)
-            if problem == EXEMPT:
+            if isinstance(problem, _Exemption):
                 if observes(op.call, op.outcome):
                     exempt_count += 1
             elif problem is not None:
@@ -257,7 +282,7 @@ def check_monotonic_reads(history: History, model: ValueModel) -> Verdict:
     written only once and the process has already seen B replace it.
     """
     anomalies: list[Anomaly] = []
-    first_reads = unwritten = 0
+    first_read_count = unwritten_count = 0
     initial = _initial_values(history, model)
     for key, part in by_object(history, model).items():
         writes = RegisterWrites(
@@ -270,56 +295,70 @@ def check_monotonic_reads(history: History, model: ValueModel) -> Verdict:
             is_observation = observes(op.call, op.outcome)
             if writes.fresh_until(op) is None:
                 if is_observation:
-                    unwritten += 1
+                    unwritten_count += 1
                 continue
             if is_observation and op.process not in progress:
-                first_reads += 1
+                first_read_count += 1
 
-            before = _find_newer_read(writes, progress.setdefault(op.process, _ReadProgress()), op)
-            if before:
-                problem = f"this process had already seen a newer value: {describe_op(before[-1])}"
-                sources = [write for read in (*before, op) for write in writes.sources(read)]
-                anomalies.append(_anomaly(key, op, [*before, *sources], problem, "monotonic reads"))
+            own = progress.setdefault(op.process, _ReadProgress())
+            sources = writes.sources(op)
+            if newer_reads := _find_newer_reads(writes, own, op, sources):
+                anomalies.append(_backwards_anomaly(key, writes, op, newer_reads))
                 break
+            _record_legal_read(writes, own, op, sources)
 
     exempt = {
-        "reads with no earlier read to compare against": first_reads,
-        "reads of values that nobody wrote": unwritten,
+        "reads with no earlier read to compare against": first_read_count,
+        "reads of values that nobody wrote": unwritten_count,
     }
     return conclude(anomalies, _observations_except(exempt, history))
 
 
-def _find_newer_read(writes: RegisterWrites, progress: _ReadProgress, op: Op) -> tuple[Op, ...]:
+def _find_newer_reads(
+    writes: RegisterWrites, progress: _ReadProgress, op: Op, sources: list[Op]
+) -> tuple[Op, ...]:
     """Return the earlier reads of the same process that show the value of ``op`` to be older.
 
-    The last of them saw a newer value.  If there are none, update ``progress`` with ``op``.
+    The last of them saw a newer value.
     """
     value = writes.value_seen(op)
-    sources = writes.sources(op)
 
     # The process read 1, then 2, and now 1 again, although 1 has only one origin.
-    origins = len(sources) + 1 if writes.is_initial(op) else len(sources)
-    if origins == 1 and value in progress.overwritten:
+    origin_count = len(sources) + 1 if writes.is_initial(op) else len(sources)
+    if origin_count == 1 and value in progress.overwritten:
         return progress.overwritten[value]
 
     # The process read 2 and now 1, although all writes of 1 ended before any write of 2 began.
     last_end = max([source.completed for source in sources], default=_START)
-    if progress.seen_by is not None and last_end < progress.began:
-        return (progress.seen_by,)
+    if progress.newest_seen_by is not None and last_end < progress.newest_write_began:
+        return (progress.newest_seen_by,)
+    return ()
 
-    # The read is legal. Note which values the process now knows to be overwritten.
-    if progress.latest is not None and progress.current != value:
-        progress.overwritten.setdefault(progress.current, (progress.latest, op))
+
+def _record_legal_read(
+    writes: RegisterWrites, progress: _ReadProgress, op: Op, sources: list[Op]
+) -> None:
+    """Note the newest value that the process has seen, and which it knows to be overwritten."""
+    value = writes.value_seen(op)
+    if progress.last_op is not None and progress.last_value != value:
+        progress.overwritten.setdefault(progress.last_value, (progress.last_op, op))
     installed = writes.value_installed(op)
     if installed is not None:
         progress.overwritten.setdefault(value, (op,))
-    progress.current = value if installed is None else installed
-    progress.latest = op
+    progress.last_value = value if installed is None else installed
+    progress.last_op = op
 
     began = min([source.invoked for source in sources], default=_START)
-    if not writes.is_initial(op) and began > progress.began:
-        progress.began, progress.seen_by = began, op
-    return ()
+    if not writes.is_initial(op) and began > progress.newest_write_began:
+        progress.newest_write_began, progress.newest_seen_by = began, op
+
+
+def _backwards_anomaly(
+    key: str, writes: RegisterWrites, op: Op, newer_reads: Sequence[Op]
+) -> Anomaly:
+    problem = f"this process had already seen a newer value: {describe_op(newer_reads[-1])}"
+    sources = [write for read in (*newer_reads, op) for write in writes.sources(read)]
+    return _anomaly(key, op, [*newer_reads, *sources], problem, "monotonic reads")
 
 
 def _anomaly(key: str, op: Op, others: Sequence[Op], problem: str, kind: str) -> Anomaly:

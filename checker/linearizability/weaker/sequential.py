@@ -15,13 +15,21 @@ from __future__ import annotations
 
 from collections.abc import Container, Hashable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
+from enum import Enum, auto
 from graphlib import CycleError, TopologicalSorter
 from itertools import pairwise
-from typing import Any, Final, Generic
+from typing import Any, Final, Generic, NamedTuple
 
 from hearsay.checker.interface.base import Budget, count_observations
 from hearsay.checker.interface.initial_state import initial_states
-from hearsay.checker.interface.model import Inconsistent, Model, State, is_value_model, object_key
+from hearsay.checker.interface.model import (
+    Inconsistent,
+    Model,
+    State,
+    ValueModel,
+    is_value_model,
+    object_key,
+)
 from hearsay.checker.linearizability.check import find_linearizations
 from hearsay.checker.linearizability.explanation.shrink import NOT_MINIMAL, Reduced, Reduction
 from hearsay.checker.linearizability.weaker.as_transactions import check_as_transactions
@@ -41,14 +49,26 @@ from hearsay.histories.op import Op, ProcessId, answer_of, replace_fields
 from hearsay.histories.text.abridging import abridge
 from hearsay.histories.text.notation import describe_op, time_formatter_for
 
-_INDETERMINATE: Final = Indeterminate("it is not part of the evidence")
-_STATES_PER_DEADLINE_CHECK = 256
+_LEFT_OUT_OF_EVIDENCE: Final = Indeterminate("it is not part of the evidence")
+_STATES_PER_DEADLINE_CHECK: Final = 256
+"""The search asks whether its time is up after this many configurations; a guess."""
 _FIRST_ROUND_STATES_MAX: Final = 20_000
-"""Each search first gets this many configurations; see ``check_sequential``."""
-_STATES_MAX: Final = 5_000
-"""While evidence is shrunk, the search of one subset may explore this many configurations."""
-_WORK_MAX: Final = 200_000
+"""Each search first gets this many configurations (see ``_round_budgets``); a guess."""
+_SUBSET_STATES_MAX: Final = 5_000
+"""While evidence is shrunk, each search may explore this many configurations; a guess."""
+_SHRINKING_WORK_MAX: Final = 200_000
 """The most ops and configurations to examine while shrinking evidence; they take a few seconds."""
+
+
+class _Result(Enum):
+    CONSISTENT = auto()
+    VIOLATED = auto()
+    OUT_OF_TIME = auto()
+    OUT_OF_MEMORY = auto()
+
+    @property
+    def is_decided(self) -> bool:
+        return self in {_Result.CONSISTENT, _Result.VIOLATED}
 
 
 def check_sequential(history: History, model: Model[State], budget: Budget) -> Verdict:
@@ -61,19 +81,14 @@ def check_sequential(history: History, model: Model[State], budget: Budget) -> V
     summary = f"{len(history.ops):,} ops of {len({op.session for op in history.ops}):,} processes"
     cause, explored = Cause.TIME_LIMIT, 0
 
-    # Linearizability or sequential consistency may be the harder one to decide, so both searches
-    # get a small budget before either gets all.
-    for states_max in dict.fromkeys(
-        (min(_FIRST_ROUND_STATES_MAX, budget.states_max), budget.states_max)
-    ):
-        limited = replace(budget, states_max=states_max)
+    for round_number, limited in enumerate(_round_budgets(budget)):
         if _is_linearizable(history, model, limited):
             return conclude(
                 (), count_observations(history), f"{summary}, which are linearizable as well"
             )
 
         # The checker of transactions gets the whole budget, so it runs in the first round only.
-        if states_max <= _FIRST_ROUND_STATES_MAX:
+        if round_number == 0:
             verdict = check_as_transactions(history, model, budget)
             if isinstance(verdict, Valid):
                 return conclude((), count_observations(history), summary)
@@ -82,15 +97,25 @@ def check_sequential(history: History, model: Model[State], budget: Budget) -> V
                 return _invalid_verdict(history, model, suspects, budget.for_evidence())
 
         search = _Search(history.ops, model, initial, limited)
-        answer = search.run()
-        # True is an order, False a proof that there is none, and None means that it gave up.
-        if answer:
+        result = search.run()
+        if result is _Result.CONSISTENT:
             return conclude((), count_observations(history), summary)
-        if answer is not None:
+        if result is _Result.VIOLATED:
             return _invalid_verdict(history, model, (), budget.for_evidence())
-        cause = search.cause
+        cause = Cause.TIME_LIMIT if result is _Result.OUT_OF_TIME else Cause.MEMORY_LIMIT
         explored = len(search.seen)
     return Inconclusive(cause, f"undecided: gave up after {explored:,} configurations")
+
+
+def _round_budgets(budget: Budget) -> list[Budget]:
+    """Return a small budget and the whole one, or only the latter if it is small itself.
+
+    Linearizability or sequential consistency may be the harder one to decide, so both searches get
+    a small budget before either gets all.
+    """
+    if budget.states_max <= _FIRST_ROUND_STATES_MAX:
+        return [budget]
+    return [budget.with_states_max(_FIRST_ROUND_STATES_MAX), budget]
 
 
 def _invalid_verdict(
@@ -103,10 +128,9 @@ def _invalid_verdict(
     first = [position for position, op in enumerate(ops) if op.index in suspects]
     evidence = Reduction(ops, sources, oracle).minimize(first)
     search = oracle.search({op.index for op in evidence.ops})
-    return conclude(
-        (_anomaly(search, evidence, keeps_all_calls=oracle.keeps_all_calls),),
-        count_observations(history),
-    )
+    result = search.run()
+    anomaly = _anomaly(evidence, search, result, keeps_all_calls=oracle.keeps_all_calls)
+    return conclude([anomaly], count_observations(history))
 
 
 def _is_linearizable(history: History, model: Model[State], budget: Budget) -> bool:
@@ -143,6 +167,17 @@ class _Configuration(Generic[State]):
     states: tuple[State, ...]
 
 
+class _Prerequisite(NamedTuple):
+    """An op may start only after the first ``op_count`` ops of this ``program``.
+
+    In a file, process 3 times out on its fifth call and goes on (see ``Op.left_by``).  That call is
+    a program of its own, which may start once process 3 has done four ops.
+    """
+
+    program: int
+    op_count: int
+
+
 class _Search(Generic[State]):
     """A depth-first search for an interleaving of ``programs``, the ops of each process."""
 
@@ -152,29 +187,24 @@ class _Search(Generic[State]):
         self._model = model
         self._initial = initial
         self._budget = budget
-        self.cause = Cause.TIME_LIMIT
         self.seen: set[_Configuration[State]] = set()
         self.farthest: _Configuration[State] | None = None
         programs: dict[int, list[Op]] = {}
         keys: dict[str, int] = {}
-        # A timed-out op (see ``Op.left_by``) must follow the earlier ops of its original process.
-        # This maps its index to the number of that process's program, and the count of those ops.
-        self._prerequisites: dict[int, tuple[int, int]] = {}
+        self._prerequisites: dict[int, _Prerequisite] = {}  # By ``Op.index``.
         for op in ops:
             keys.setdefault(object_key(op.call, model), len(keys))
             if isinstance(op.outcome, Failed):
                 continue
             if op.left_by in programs:
-                self._prerequisites[op.index] = (
-                    list(programs).index(op.session),
-                    len(programs[op.session]),
+                self._prerequisites[op.index] = _Prerequisite(
+                    program=list(programs).index(op.session), op_count=len(programs[op.session])
                 )
             programs.setdefault(op.process, []).append(op)
         self.programs = list(programs.values())
         self._keys = keys
 
-    def run(self) -> bool | None:
-        """Return whether the operations are sequentially consistent; None if the budget ran out."""
+    def run(self) -> _Result:
         first = self._apply_reads(
             _Configuration(
                 (0,) * len(self.programs), tuple(self._initial[key] for key in self._keys)
@@ -193,23 +223,23 @@ class _Search(Generic[State]):
                 self._is_finished(program, done)
                 for program, done in zip(self.programs, config.done, strict=True)
             ):
-                return True
+                return _Result.CONSISTENT
             if len(self.seen) > self._budget.states_max:
-                self.cause = Cause.MEMORY_LIMIT
-                return None
+                return _Result.OUT_OF_MEMORY
             if len(self.seen) % _STATES_PER_DEADLINE_CHECK == 0 and self._budget.deadline():
-                return None
+                return _Result.OUT_OF_TIME
             work.extend(map(self._apply_reads, self._successors(config)))
-        return False
+        return _Result.VIOLATED
 
     def _successors(self, config: _Configuration[State]) -> Iterator[_Configuration[State]]:
         """Yield the configurations in which one process is one op further."""
         # Try to skip each op that shrinking made indeterminate: it may have had no effect.
         for number, done in enumerate(config.done):
             program = self.programs[number]
-            if done < len(program) and program[done].outcome is _INDETERMINATE:
-                skipped = (*config.done[:number], done + 1, *config.done[number + 1 :])
-                yield _Configuration(skipped, config.states)
+            if done < len(program) and program[done].outcome is _LEFT_OUT_OF_EVIDENCE:
+                skipped = list(config.done)
+                skipped[number] += 1
+                yield _Configuration(tuple(skipped), config.states)
 
         for number in reversed(range(len(self.programs))):
             after = self._step(config, number)
@@ -229,18 +259,19 @@ class _Search(Generic[State]):
         if done == len(program):
             return None
         op = program[done]
-        session, before = self._prerequisites.get(op.index, (number, 0))
-        if config.done[session] < before:
+        prerequisite = self._prerequisites.get(op.index)
+        if prerequisite is not None and config.done[prerequisite.program] < prerequisite.op_count:
             return None
         key = self._keys[object_key(op.call, self._model)]
         outcome = op.outcome if isinstance(op.outcome, Ok) else None
         after = self._model.step(config.states[key], op.call, outcome)
         if isinstance(after, Inconsistent):
             return None
-        return _Configuration(
-            (*config.done[:number], done + 1, *config.done[number + 1 :]),
-            (*config.states[:key], after, *config.states[key + 1 :]),
-        )
+
+        new_done, new_states = list(config.done), list(config.states)
+        new_done[number] += 1
+        new_states[key] = after
+        return _Configuration(tuple(new_done), tuple(new_states))
 
     def _apply_reads(self, config: _Configuration[State]) -> _Configuration[State]:
         """Advance a configuration past all read-only ops that fit next; they affect no other op."""
@@ -282,7 +313,7 @@ class _Oracle(Generic[State]):
         self._history = history
         self._initial = initial_states(history, model)
         self._model = model
-        self._budget = replace(budget, states_max=min(budget.states_max, _STATES_MAX))
+        self._budget = replace(budget, states_max=min(budget.states_max, _SUBSET_STATES_MAX))
         self._work = 0
         self.gave_up = False
         self.keeps_all_calls = isinstance(model, GuardedModel) and not is_value_model(model)
@@ -294,7 +325,7 @@ class _Oracle(Generic[State]):
         If ``keeps_all_calls``, it has the others, too, as indeterminate.
         """
         ops = [
-            op if op.index in kept else replace_fields(op, outcome=_INDETERMINATE)
+            op if op.index in kept else replace_fields(op, outcome=_LEFT_OUT_OF_EVIDENCE)
             for op in self._history.ops
             if self.keeps_all_calls or op.index in kept
         ]
@@ -303,53 +334,60 @@ class _Oracle(Generic[State]):
     def is_violation(self, positions: Sequence[int]) -> bool:
         kept = {self._history.ops[i].index for i in positions}
         search = self.search(kept)
-        answer = search.run()
+        result = search.run()
         self._work += sum(map(len, search.programs)) + len(search.seen)
-        if answer is None:
+        if not result.is_decided:
             verdict = check_as_transactions(self._history.only(kept), self._model, self._budget)
             if isinstance(verdict, Valid | Invalid):
                 return isinstance(verdict, Invalid)
             self.gave_up = True
-        return answer is False
+        return result is _Result.VIOLATED
 
     def is_exhausted(self) -> bool:
-        return self._work > _WORK_MAX or self._budget.deadline()
+        return self._work > _SHRINKING_WORK_MAX or self._budget.deadline()
 
 
 def _sources(ops: Sequence[Op], model: Model[State]) -> list[list[int]]:
-    """Return for each op the positions of all ops that may ever have written the value it saw.
+    """Return for each op the positions of all ops that its answer may depend on."""
+    if is_value_model(model):
+        return _writers_of_values_seen(ops, model)
+    return _mutators_of_same_object(ops, model)
 
-    If the model is not a ``ValueModel``, return all ops that may have changed the same object.
-    """
-    writers: dict[Hashable, list[int]] = {}
+
+def _writers_of_values_seen(ops: Sequence[Op], model: ValueModel) -> list[list[int]]:
+    writers: dict[tuple[str, Hashable], list[int]] = {}
     for position, op in enumerate(ops):
-        if is_value_model(model):
-            written = model.installs(op.call, answer_of(op))
-        else:
-            # ``True`` stands in for a value: every mutator writes it, and every op needs it.
-            written = None if model.observes_only(op.call, answer_of(op)) else True
-        if written is not None:
+        if (written := model.installs(op.call, answer_of(op))) is not None:
             writers.setdefault((object_key(op.call, model), written), []).append(position)
-
-    sources = []
-    for op in ops:
-        needed = model.needs(op.call, answer_of(op)) if is_value_model(model) else True
-        sources.append(writers.get((object_key(op.call, model), needed), []))
-    return sources
+    seen = ((object_key(op.call, model), model.needs(op.call, answer_of(op))) for op in ops)
+    return [writers.get(key_and_value, []) for key_and_value in seen]
 
 
-def _anomaly(search: _Search[Any], evidence: Reduced, *, keeps_all_calls: bool) -> Anomaly:
+def _mutators_of_same_object(ops: Sequence[Op], model: Model[State]) -> list[list[int]]:
+    mutators: dict[str, list[int]] = {}
+    for position, op in enumerate(ops):
+        if not model.observes_only(op.call, answer_of(op)):
+            mutators.setdefault(object_key(op.call, model), []).append(position)
+    return [mutators.get(object_key(op.call, model), []) for op in ops]
+
+
+def _anomaly(
+    evidence: Reduced, search: _Search[Any], result: _Result, *, keeps_all_calls: bool
+) -> Anomaly:
+    """Describe ``evidence``, whose ``search`` has ended with ``result``."""
     clock = time_formatter_for(evidence.ops)
-    is_complete = search.run() is not None
-    done = 0 if search.farthest is None else sum(search.farthest.done)
     count = len(evidence.ops)
-    progress = f"after at most {done:,} of them," if done else "from the very start,"
-    reason = f": {progress} no process can take its next step" if is_complete else ""
     if keeps_all_calls:
         reason = ", whatever the others did"
+    elif result.is_decided:
+        done = 0 if search.farthest is None else sum(search.farthest.done)
+        progress = f"after at most {done:,} of them," if done else "from the very start,"
+        reason = f": {progress} no process can take its next step"
+    else:
+        reason = ""
 
     details = [] if evidence.is_minimal else [NOT_MINIMAL]
-    if is_complete:
+    if result.is_decided:
         details += [
             f"{describe_op(op, clock, abridge)} is next in its process,"
             f" but is impossible in the state {search.state_of(op)}"

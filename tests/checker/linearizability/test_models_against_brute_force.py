@@ -63,7 +63,9 @@ def test_the_verdict_is_that_of_the_definition(name: str, histories: int) -> Non
         require(history, model, DepthFirstSearch(history.ops, knowing).run(Budget()), expected)
         if isinstance(found, SearchCounterexample) and isinstance(plain, SearchCounterexample):
             require_minimal(history, model, shrink_history(history.ops, found, model, Budget()).ops)
-            first = shrink_history(history.ops, plain, model, Budget(), is_first=True).ops
+            first = shrink_history(
+                history.ops, plain, model, Budget(), is_first_impossible=True
+            ).ops
             assert not is_linearizable(first, model), print_history(history)
     assert min(of_each_sort) > histories / 20, "the histories must be of both sorts"
 
