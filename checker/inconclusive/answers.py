@@ -9,7 +9,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import Final, final
 
-from hearsay.checker.liveness.fault_timeline import UndisturbedPeriods
+from hearsay.checker.liveness.fault_timeline import UndisturbedTimes
 from hearsay.checker.verdicts.causes import Cause
 from hearsay.checker.verdicts.reasons import reasons_of
 from hearsay.checker.verdicts.verdict import Anomaly, Inconclusive, Observations, Verdict, conclude
@@ -28,10 +28,13 @@ from hearsay.histories.history import History
 from hearsay.histories.op import Op
 
 UNDISTURBED_CALLS_MIN: Final = 10
-"""A run needs this many undisturbed calls before we say that most of them got no answer."""
+"""A run needs this many undisturbed calls before we say that most got no answer; a guess."""
+
+UNANSWERED_SHARE_MAX: Final = 0.5
+"""A run is inconclusive if a larger share of its undisturbed calls got no answer; a guess."""
 
 CRASHES_MIN: Final = 3
-"""This many crashes of undisturbed clients count as a bug in the user's code."""
+"""This many crashes of undisturbed clients count as a bug in the user's code; a guess."""
 
 
 @final
@@ -150,9 +153,9 @@ def _check_mostly_unanswered(history: History, events: Sequence[Event]) -> Incon
         return None  # This only saves time.
 
     ends_ns = _ends_ns(events)
-    periods = UndisturbedPeriods(events)
+    quiet = UndisturbedTimes(events)
     ended = [op for op in history.ops if op.index in ends_ns]
-    undisturbed = [op for op in ended if periods.cover(op.invoked, ends_ns[op.index])]
+    undisturbed = [op for op in ended if quiet.cover(op.invoked, ends_ns[op.index])]
     if verdict := _check_share_answered(undisturbed, "calls"):
         return verdict
 
@@ -166,7 +169,7 @@ def _check_share_answered(calls: Sequence[Op], what: str) -> Inconclusive | None
     if len(calls) < UNDISTURBED_CALLS_MIN:
         return None
     unanswered = [op for op in calls if lacks_answer(op.outcome)]
-    if len(unanswered) <= len(calls) / 2:
+    if len(unanswered) <= UNANSWERED_SHARE_MAX * len(calls):
         return None
     return Inconclusive(
         Cause.FEW_ANSWERS,
@@ -189,8 +192,8 @@ def _undisturbed_crashes(history: History, events: Sequence[Event]) -> list[Op]:
     # the time since its first call must have been undisturbed, and not just the call that crashed.
     first_calls_ns = {op.process: op.invoked for op in reversed(history.ops)}
     ends_ns = _ends_ns(events)
-    periods = UndisturbedPeriods(events)
-    return [op for op in crashes if periods.cover(first_calls_ns[op.process], ends_ns[op.index])]
+    quiet = UndisturbedTimes(events)
+    return [op for op in crashes if quiet.cover(first_calls_ns[op.process], ends_ns[op.index])]
 
 
 def _ends_ns(events: Sequence[Event]) -> dict[int, int]:

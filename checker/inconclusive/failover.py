@@ -37,7 +37,7 @@ class FailoverAttempt(Struct, frozen=True, kw_only=True):
 
     Attributes:
         has_failed_over: True if another node took over before the fault ended.
-        duration_ns: The time until then; or else the length of the fault.
+        duration_ns: The time until then, if the journal has it; or else the length of the fault.
         is_replaced: True if another node led at the next fault, or at the end of the run.
         leaves_majority: False if the leader had only one standby.
     """
@@ -50,36 +50,45 @@ class FailoverAttempt(Struct, frozen=True, kw_only=True):
 
 
 def failover_attempts(events: Sequence[Event], roles: Roles) -> Iterator[FailoverAttempt]:
-    """Yield the attempts in the live run with this journal.
-
-    Only the events that name a leader count: the beginnings of faults, and the checks of
-    replication lag. So ``following`` shows who led at the next such event.
-    """
+    """Yield the attempts in the live run with this journal."""
     ends = _ends_of_effective_faults(events)
-    for began, following in pairwise((*_events_with_leader(events), None)):
+    for began, next_sighting in pairwise((*_leader_sightings(events), None)):
         if not isinstance(began, FaultBegan) or began.fault not in ends:
             continue
         if not forces_failover(began, roles):
             continue
 
-        # n0 is cut off and then paused, and n1 takes over.  The journal credits only the pause
-        # with that failover, but the cut has not failed to cause one.
         ended = ends[began.fault]
-        joined = ends.get(following.fault) if isinstance(following, FaultBegan) else None
-        if joined and joined.successor and joined.time <= ended.time and not ended.successor:
+        next_ended = (
+            ends.get(next_sighting.fault) if isinstance(next_sighting, FaultBegan) else None
+        )
+        if next_ended is not None and _is_credited_to_next_fault(ended, next_ended):
             continue
 
         yield FailoverAttempt(
             kind=began.kind,
             has_failed_over=ended.successor is not UNSET,
             duration_ns=ended.failover_ns or ended.time - began.time,
-            is_replaced=following is not None and following.leader != began.leader,
+            is_replaced=next_sighting is not None and next_sighting.leader != began.leader,
             leaves_majority=roles.has_majority(roles.nodes - deposed_side(began, roles)),
         )
 
 
+def _is_credited_to_next_fault(ended: FaultEnded, next_ended: FaultEnded) -> bool:
+    """Return whether a failover happened under two faults, and only the second has the credit.
+
+    n0 is cut off and then paused, and n1 takes over.  The journal credits only the pause with that
+    failover, but the cut has not failed to cause one.
+    """
+    outlasts_next = next_ended.time <= ended.time
+    return outlasts_next and bool(next_ended.successor) and not ended.successor
+
+
 def explain_missing_failover(attempts: Sequence[FailoverAttempt]) -> str:
-    """Say that ``attempts`` caused no failover, and what to do; "" if they did, or are none."""
+    """Say that ``attempts`` caused no failover, and what to do about that.
+
+    Return "" if one of them caused a failover, or if there was no attempt.
+    """
     # A leader that hands over as it ends does not show that the others would notice its failure.
     sudden = [
         attempt
@@ -137,7 +146,7 @@ def check_leader_named(events: Sequence[Event]) -> Inconclusive | None:
 def may_have_unseen_failover(events: Sequence[Event], roles: Roles) -> bool:
     """Return whether a fault may have deposed a leader that the system has no method to name."""
     # A system that has named a leader, or has answered that there is none, does have such a method.
-    if _events_with_leader(events) or _no_leader_evidence(events):
+    if _leader_sightings(events) or _no_leader_evidence(events):
         return False
 
     ends = _ends_of_effective_faults(events)
@@ -150,14 +159,18 @@ def _ends_of_effective_faults(events: Sequence[Event]) -> dict[int, FaultEnded]:
     return {end.fault: end for end in ends if end.effect is not False}
 
 
-def _events_with_leader(events: Sequence[Event]) -> list[FaultBegan | LagChecked]:
+def _leader_sightings(events: Sequence[Event]) -> list[FaultBegan | LagChecked]:
+    """Return the events that say who led: beginnings of faults, and checks of replication lag."""
     return [
         event for event in events if isinstance(event, FaultBegan | LagChecked) and event.leader
     ]
 
 
 def _no_leader_evidence(events: Sequence[Event]) -> str:
-    """Return the journal's note that the system never named a leader; "" if it did, or cannot."""
+    """Return the journal's note that the system never named a leader.
+
+    Return "" if it named one, or if it has no method ``leader()``.
+    """
     if any(isinstance(event, FaultBegan) and event.leader for event in events):
         return ""
     notes = (event for event in events if isinstance(event, Note) and event.topic == "leader")

@@ -29,17 +29,19 @@ class _Reason(NamedTuple):
 
 def failed_recovery_anomaly(failure: NotRecovered, events: Sequence[Event]) -> Anomaly:
     """Return the anomaly that says which calls still failed, at which nodes, and why."""
-    calls = [event for event in events if type(event) is Completed and event.op in failure.ops]
+    failed_calls = [
+        event for event in events if type(event) is Completed and event.op in failure.ops
+    ]
     return Anomaly(
         kind="never recovers",
         severity=Severity.OUTAGE,
         symptom=_symptom(failure),
         source=SURVIVAL_SOURCE,
-        explanation=_explain(failure, calls),
-        details=tuple(_details(failure, calls)),
+        explanation=_explain(failure, failed_calls),
+        details=tuple(_details(failure, failed_calls)),
         at=failure.time,
         since=failure.since,
-        nodes=_nodes_of(calls),
+        nodes=_nodes_of(failed_calls),
     )
 
 
@@ -49,57 +51,60 @@ def describe_recovery_timeout(timeout_ns: int) -> str:
 
 
 def _symptom(failure: NotRecovered) -> str:
-    if failure.serving:
+    if failure.serving > 0:
         return "some nodes"
-    if failure.kind and failure.service:
+    fails_on_all_keys = bool(failure.kind)  # Otherwise ``failure.key`` says on which it fails.
+    if fails_on_all_keys and failure.service:
         return failure.service  # All reads failed, or all writes.
     return "some keys"
 
 
-def _explain(failure: NotRecovered, calls: Sequence[Completed]) -> str:
-    nodes = _nodes_of(calls)
+def _explain(failure: NotRecovered, failed_calls: Sequence[Completed]) -> str:
+    nodes = _nodes_of(failed_calls)
     who = join_names(nodes) if nodes else "the system"
-    reason = next((reason.text for reason in _reasons(calls)), "")
+    reason = next((reason.text for reason in _reasons(failed_calls)), "")
 
-    # ``out_of`` is set if some calls succeeded, but a larger share failed than before the faults.
-    if failure.out_of:
+    if failure.is_higher_failure_rate:
         return (
-            f"{failure.calls} at {who} still failed when the time for recovery was up:"
-            f" {len(calls)} of {failure.out_of}, against {failure.share_before:.0%} before the"
-            f" faults. Fisher's exact test rules out chance. One reason: {reason}"
+            f"{failure.calls_label} at {who} still failed when the time for recovery was up:"
+            f" {len(failed_calls)} of {failure.out_of}, against {failure.share_before:.0%} before"
+            f" the faults. Fisher's exact test rules out chance. One reason: {reason}"
         )
     if not failure.had_served:
-        return f"{who} served no {failure.calls} in the whole run: {reason}"
-    # ``timeout_ns`` is 0 unless the calls were tried until the time for recovery was up.
-    if failure.timeout_ns:
-        return f"{who} served no {failure.calls} {describe_recovery_timeout(failure.timeout_ns)}"
+        return f"{who} served no {failure.calls_label} in the whole run: {reason}"
+    if failure.was_tried_until_timeout:
+        return (
+            f"{who} served no {failure.calls_label} {describe_recovery_timeout(failure.timeout_ns)}"
+        )
     return (
-        f"{who} served no {failure.calls} at the end of the run (they began to fail at"
+        f"{who} served no {failure.calls_label} at the end of the run (they began to fail at"
         f" {format_seconds(failure.since)}), but such calls could not be tried until the recovery"
         " time-out"
     )
 
 
-def _details(failure: NotRecovered, calls: Sequence[Completed]) -> Iterator[str]:
-    for reason in _reasons(calls):
+def _details(failure: NotRecovered, failed_calls: Sequence[Completed]) -> Iterator[str]:
+    for reason in _reasons(failed_calls):
         where = f" at {join_names(reason.nodes)}" if reason.nodes else ""
         yield f"the last calls{where} ended with: {reason.text}"
 
-    if failure.serving:
+    if failure.serving > 0:
         yield (
             f"{failure.required} nodes must serve such calls again, but only {failure.serving} did;"
             " if some nodes of your system stand by after a fault by design, set serving_nodes_min"
         )
-    if any(isinstance(call.outcome, Ok) or call.outcome.code is Code.TIMED_OUT for call in calls):
+    if any(
+        isinstance(call.outcome, Ok) or call.outcome.code is Code.TIMED_OUT for call in failed_calls
+    ):
         yield "if such calls are only slow, give each more time with --timeout"
 
 
-def _reasons(calls: Sequence[Completed]) -> list[_Reason]:
-    """Return the reasons why ``calls`` failed, in the order in which they first occurred."""
+def _reasons(failed_calls: Sequence[Completed]) -> list[_Reason]:
+    """Return the reasons why ``failed_calls`` failed, in the order in which they first occurred."""
     # "no answer in 1.02 s" at n0 and "no answer in 1.05 s" at n1 differ only in a number, so they
     # are listed as one reason.
     groups: dict[str, list[Completed]] = {}
-    for call in calls:
+    for call in failed_calls:
         groups.setdefault(normalize_line(_reason_of(call)), []).append(call)
     return [_Reason(_reason_of(group[-1]), _nodes_of(group)) for group in groups.values()]
 
@@ -110,6 +115,6 @@ def _reason_of(call: Completed) -> str:
     return call.outcome.reason
 
 
-def _nodes_of(calls: Sequence[Completed]) -> tuple[str, ...]:
-    """Return the nodes that ``calls`` went to, as far as they are known."""
-    return tuple(sorted({call.node for call in calls if call.node}, key=natural_key))
+def _nodes_of(failed_calls: Sequence[Completed]) -> tuple[str, ...]:
+    """Return the nodes that ``failed_calls`` went to, as far as they are known."""
+    return tuple(sorted({call.node for call in failed_calls if call.node}, key=natural_key))

@@ -4,7 +4,10 @@ from __future__ import annotations
 
 from bisect import bisect_left, bisect_right
 from collections.abc import Iterable, Iterator, Sequence
-from typing import Final
+from operator import attrgetter
+from typing import Final, NamedTuple
+
+from msgspec import Struct
 
 from hearsay.base.units import SECOND
 from hearsay.checker.liveness.cluster_state import (
@@ -33,17 +36,34 @@ AVAILABILITY_SOURCE: Final = "Ongaro 2014, sections 3.9, 6.2, 9.6; Howard & Abra
 """The literature that says when a cluster must serve in spite of faults."""
 
 FAULT_ONSET_SLACK_NS: Final = SECOND // 2
-"""A fault may act this long before its beginning is confirmed."""
-RECOVERY_MIN_NS: Final = 2 * SECOND
-RECOVERY_MAX_NS: Final = 30 * SECOND
-"""A system recovers from a fault until its nodes answer calls again, but within these limits."""
+"""A fault may act this long before its beginning is confirmed; a guess."""
+SETTLING_MIN_NS: Final = 2 * SECOND
+SETTLING_MAX_NS: Final = 30 * SECOND
+"""After a fault, the run counts as disturbed until every node has answered a new call, but for at
+least the first time and at most the second.  Both are guesses."""
 
 _PAUSE: Final = "pause"
 _SHUN: Final = "partition:shun"
 
 
+class Interval(NamedTuple):
+    since_ns: int
+    until_ns: int
+
+
+class NodeInterval(NamedTuple):
+    node: str
+    since_ns: int
+    until_ns: int
+
+
+class _Answer(Struct, order=True, gc=False):
+    invoked_ns: int
+    completed_ns: int
+
+
 class FaultTimeline:
-    """The times at which the built-in cluster's nodes must make progress, step by step.
+    """Says which nodes of the built-in cluster the faults leave alone, and so must progress.
 
     The run is divided into *periods*, in each of which the same faults are active. A period is
     *checkable* if its faults leave the nodes that they do not hit able to work as usual: a kill
@@ -53,7 +73,7 @@ class FaultTimeline:
 
     Attributes:
         periods: All periods of the run.
-        isolations, pauses: (node, since, until) for each node that such a fault hit.
+        isolations, pauses: When such a fault hit each node.
         has_transfer: True if any fault may have made a working leader hand over.
     """
 
@@ -123,8 +143,8 @@ def _is_transfer(fault: FaultBegan) -> bool:
     return Effect.TRANSFERS_LEADERSHIP in effects_of(fault.kind)
 
 
-def _intervals_of(kind: str, events: Iterable[Event]) -> Iterator[tuple[str, int, int]]:
-    """Yield (node, since, until) for each node that a fault of this ``kind`` hit."""
+def _intervals_of(kind: str, events: Iterable[Event]) -> Iterator[NodeInterval]:
+    """Yield an interval for each node that a fault of this ``kind`` hit."""
     active: dict[int, FaultBegan] = {}
     for event in events:
         match event:
@@ -132,20 +152,20 @@ def _intervals_of(kind: str, events: Iterable[Event]) -> Iterator[tuple[str, int
                 active[number] = event
             case FaultEnded(time=time, fault=number) if number in active:
                 began = active.pop(number)
-                yield from ((node, began.time, time) for node in began.nodes)
+                yield from (NodeInterval(node, began.time, time) for node in began.nodes)
             case _:
                 pass
 
 
-class UndisturbedPeriods:
-    """The periods of a run without a fault, a death or a pause of Hearsay, or a recovery from one.
+class UndisturbedTimes:
+    """The times without a fault, a death or a pause of Hearsay, and after the last has settled.
 
     Attributes:
-        periods: (since, until) for each, in order; the last one may last until ``FOREVER``.
+        intervals: These times, in order; the last one may last until ``FOREVER``.
     """
 
-    def __init__(self, events: Sequence[Event], *, ignored_kind: str = "") -> None:
-        self.periods: list[tuple[int, int]] = []
+    def __init__(self, events: Sequence[Event], *, ignored_kind: str | None = None) -> None:
+        self.intervals: list[Interval] = []
         disturbances = sorted(_disturbances(without_calls(events), ignored_kind))
         answers = _answers_by_node(events) if disturbances else {}
 
@@ -153,55 +173,52 @@ class UndisturbedPeriods:
         for began_ns, ended_ns in disturbances:
             until_ns = began_ns - FAULT_ONSET_SLACK_NS
             if since_ns < until_ns:
-                self.periods.append((since_ns, until_ns))
-            recovery_ns = _all_answered_ns(answers.values(), ended_ns) - ended_ns
-            recovery_ns = min(max(recovery_ns, RECOVERY_MIN_NS), RECOVERY_MAX_NS)
-            since_ns = max(since_ns, ended_ns + recovery_ns)
+                self.intervals.append(Interval(since_ns, until_ns))
+            settling_ns = _all_answered_ns(answers, ended_ns) - ended_ns
+            settling_ns = min(max(settling_ns, SETTLING_MIN_NS), SETTLING_MAX_NS)
+            since_ns = max(since_ns, ended_ns + settling_ns)
         if since_ns < FOREVER:
-            self.periods.append((since_ns, FOREVER))
+            self.intervals.append(Interval(since_ns, FOREVER))
 
     def cover(self, since: int, until: int) -> bool:
         """Return whether the whole time from ``since`` to ``until`` was undisturbed."""
-        index = bisect_right(self.periods, (since, FOREVER)) - 1
-        return index >= 0 and until <= self.periods[index][1]
+        index = bisect_right(self.intervals, since, key=attrgetter("since_ns")) - 1
+        return index >= 0 and until <= self.intervals[index].until_ns
 
 
-def _disturbances(events: Sequence[Event], ignored_kind: str) -> Iterator[tuple[int, int]]:
+def _disturbances(events: Sequence[Event], ignored_kind: str | None) -> Iterator[Interval]:
     ends = {event.fault: event.time for event in events if isinstance(event, FaultEnded)}
     for event in events:
         match event:
             case FaultBegan() if event.kind != ignored_kind:
-                yield event.time, ends.get(event.fault, FOREVER)
+                yield Interval(event.time, ends.get(event.fault, FOREVER))
             case NodeDied():
-                yield event.time, FOREVER
+                yield Interval(event.time, FOREVER)
             case Interference(kind=InterferenceKind.PAUSE):
-                yield event.since, event.time
+                yield Interval(event.since, event.time)
             case _:
                 pass
 
 
-def _answers_by_node(events: Sequence[Event]) -> dict[str, list[tuple[int, int]]]:
-    """Return (invoked, completed) for the calls that succeeded at each node, in order."""
+def _answers_by_node(events: Sequence[Event]) -> dict[str, list[_Answer]]:
+    """Return the calls that succeeded at each node, in order."""
     invoked = {event.op: event.time for event in events if type(event) is Invoked}
-    answers: dict[str, list[tuple[int, int]]] = {}
+    answers: dict[str, list[_Answer]] = {}
     for event in events:
         if type(event) is Completed and type(event.outcome) is Ok:
-            answers.setdefault(event.node, []).append((invoked[event.op], event.time))
+            answers.setdefault(event.node, []).append(_Answer(invoked[event.op], event.time))
     return {node: sorted(times) for node, times in answers.items()}
 
 
-def _all_answered_ns(answers: Iterable[Sequence[tuple[int, int]]], since_ns: int) -> int:
+def _all_answered_ns(answers: dict[str, list[_Answer]], since_ns: int) -> int:
     """Return when the last node first answered a call that began after ``since_ns``."""
-    first_answers_ns = []
-    has_silent_node = False
-    for of_node in answers:
-        index = bisect_left(of_node, (since_ns, 0))
-        if index < len(of_node):
-            first_answers_ns.append(of_node[index][1])
-        else:
-            has_silent_node = True
+    if not answers:
+        return since_ns  # No call of the run succeeded, so there is nothing to wait for.
 
+    first_answers_ns = []
+    for of_node in answers.values():
+        index = bisect_left(of_node, since_ns, key=attrgetter("invoked_ns"))
+        if index < len(of_node):
+            first_answers_ns.append(of_node[index].completed_ns)
     # A node that never answers again may be a standby now, unless that is true of all.
-    if has_silent_node and not first_answers_ns:
-        return FOREVER
-    return max(first_answers_ns, default=since_ns)
+    return max(first_answers_ns, default=FOREVER)

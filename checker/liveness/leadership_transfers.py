@@ -7,7 +7,7 @@ from typing import Final, NamedTuple
 
 from hearsay.base.units import SECOND
 from hearsay.checker.liveness.cluster_state import TRANSFER
-from hearsay.checker.liveness.fault_timeline import UndisturbedPeriods
+from hearsay.checker.liveness.fault_timeline import UndisturbedTimes
 from hearsay.checker.raft.timeline import SeriesByNode, cluster_timeline, value_at
 from hearsay.checker.verdicts.severity import Severity
 from hearsay.checker.verdicts.verdict import Anomaly, Observations, Verdict, conclude
@@ -15,6 +15,7 @@ from hearsay.histories.cluster.event import Event, FaultBegan, FaultEnded, witho
 from hearsay.histories.cluster.trace import NodeEvent
 from hearsay.histories.text.formatting import format_seconds
 
+# These three numbers are guesses.
 FAILURES_MIN: Final = 3
 """This many failures in a row are a violation.
 
@@ -46,7 +47,7 @@ def check_transfers(
     transfers = _finished_transfers(without_calls(events))
     if not transfers:
         return None  # This only saves time: most runs have none, and their traces are long.
-    undisturbed = UndisturbedPeriods(events, ignored_kind=TRANSFER)
+    undisturbed = UndisturbedTimes(events, ignored_kind=TRANSFER)
     commits = cluster_timeline(traces, points_max=None).commit_points
 
     successes = 0
@@ -81,7 +82,7 @@ def _finished_transfers(events: Sequence[Event]) -> list[_Transfer]:
 
 
 def _had_to_succeed(
-    transfer: _Transfer, undisturbed: UndisturbedPeriods, commits: SeriesByNode[int]
+    transfer: _Transfer, undisturbed: UndisturbedTimes, commits: SeriesByNode[int]
 ) -> bool:
     leader = transfer.began.leader
     target, *other_targets = transfer.began.nodes

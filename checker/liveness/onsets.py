@@ -24,6 +24,7 @@ from hearsay.histories.history import FaultWindow, History
 from hearsay.histories.op import FOREVER, Op
 from hearsay.histories.text.formatting import format_seconds, join_names
 
+# These three numbers are guesses.
 _FAILURES_MIN: Final = 3
 """An onset needs this many failed calls in a row, because fewer may be chance."""
 
@@ -71,17 +72,19 @@ def began_at_onset(fault: FaultWindow, onset_ns: int) -> bool:
 
 
 def faults_around_onset(faults: Sequence[FaultWindow], onset_ns: int) -> list[FaultWindow]:
-    """Return the faults that were active at ``onset_ns``, and those that began before they ended.
+    """Return the faults that were active at ``onset_ns``, and any that began during one of those.
 
     Calls fail from 9 s on because the only node is paused.  It is killed before it has resumed, and
     never serves again.  Either fault may be the reason for that.
     """
     # A call that begins at 9.9 s may fail because of a kill that is recorded at 10.1 s: the call
     # was still in flight, and a fault is recorded with a delay.
-    ongoing = [fault for fault in faults if fault.may_have_disturbed and onset_ns <= fault.ended]
-    active = [fault for fault in ongoing if fault.began - FAULT_ONSET_SLACK_NS <= onset_ns]
+    not_yet_ended = [
+        fault for fault in faults if fault.may_have_disturbed and onset_ns <= fault.ended
+    ]
+    active = [fault for fault in not_yet_ended if fault.began - FAULT_ONSET_SLACK_NS <= onset_ns]
     until_ns = max((fault.ended for fault in active), default=onset_ns)
-    return [fault for fault in ongoing if fault.began - FAULT_ONSET_SLACK_NS <= until_ns]
+    return [fault for fault in not_yet_ended if fault.began - FAULT_ONSET_SLACK_NS <= until_ns]
 
 
 def _with_onset(anomaly: Anomaly, history: History) -> Anomaly:
@@ -110,19 +113,25 @@ def _date_stall(anomaly: Anomaly, history: History) -> Anomaly:
 
 
 def _date_failed_recovery(anomaly: Anomaly, history: History) -> Anomaly:
+    onset = _onset_of_failed_recovery(anomaly, history)
+    who = join_names(anomaly.nodes) if anomaly.nodes else "the system"
+    return _shown_from(onset, anomaly, history, ending=f"{who} never recovered")
+
+
+def _onset_of_failed_recovery(anomaly: Anomaly, history: History) -> _Onset:
     reported = _reported_onset(anomaly, "some calls began to fail")
     healed_ns = max([reported.at_ns, *(fault.ended for fault in history.faults)])
 
     # Suppose that only the calls on k3 fail, and that the last three calls of the run happen to be
     # on k3.  It then looks as if all calls began to fail long after healing, which is not true.
-    onset = _onset_of_system(history, _end_ns(anomaly))
-    if onset is None or onset.at_ns > healed_ns + _MARGIN_NS:
-        onset = _onset_at_nodes(anomaly.nodes, history)
-        if onset is None or not _is_clearly_earlier(onset, reported):
-            onset = reported
+    of_system = _onset_of_system(history, _end_ns(anomaly))
+    if of_system is not None and of_system.at_ns <= healed_ns + _MARGIN_NS:
+        return of_system
 
-    who = join_names(anomaly.nodes) if anomaly.nodes else "the system"
-    return _shown_from(onset, anomaly, history, ending=f"{who} never recovered")
+    at_nodes = _onset_at_nodes(anomaly.nodes, history)
+    if at_nodes is not None and _is_clearly_earlier(at_nodes, reported):
+        return at_nodes
+    return reported
 
 
 def _date_silent_node(anomaly: Anomaly, history: History) -> Anomaly:
@@ -192,32 +201,41 @@ def _onset_at_nodes(nodes: Sequence[str], history: History) -> _Onset | None:
     return min(onsets, default=None)
 
 
-def _onset_of(calls: str, ops: Sequence[Op], until_ns: int) -> _Onset | None:
-    """Return when the first of ``ops`` began that follows the last success before ``until_ns``."""
+def _onset_of(label: str, ops: Sequence[Op], until_ns: int) -> _Onset | None:
+    """Return when ``ops`` began to fail, if they still did at ``until_ns``.
+
+    That is the start of the first call after the last one that succeeded.
+    """
     served = [op for op in ops if isinstance(op.outcome, Ok) and op.completed < until_ns]
     if not served:
         return None  # Calls that never worked did not begin to fail.
 
-    failed = [op for op in ops if served[-1].invoked < op.invoked <= until_ns]
-    if len(failed) < _FAILURES_MIN:
+    after_last_success = [op for op in ops if served[-1].invoked < op.invoked <= until_ns]
+    if len(after_last_success) < _FAILURES_MIN:
         return None
-    return _Onset(failed[0].invoked, f"{calls} began to fail")
+    return _Onset(after_last_success[0].invoked, f"{label} began to fail")
 
 
 def _shown_from(onset: _Onset, anomaly: Anomaly, history: History, ending: str) -> Anomaly:
     """Return ``anomaly`` with a headline that goes from ``onset`` to ``ending``, and a span."""
-    at_ns = began_ns = ended_ns = onset.at_ns
-    if fault := fault_at_onset(history.faults, onset.at_ns):
-        at_ns = max(onset.at_ns, fault.began)
-        began_ns = min(onset.at_ns, fault.began)
-        ended_ns = max(onset.at_ns, fault.ended)
-    ended_ns = min(ended_ns + _SHOWN_AFTER_FAULT_NS, _end_ns(anomaly))
-
+    fault = fault_at_onset(history.faults, onset.at_ns)
     return replace(
         anomaly,
         headline=f"{_describe_onset(onset, history)}, and {ending}",
         why=anomaly.explanation,
-        span=AnomalySpan(at_ns=at_ns, began_ns=began_ns, ended_ns=ended_ns),
+        span=_span_around(onset.at_ns, fault, end_ns=_end_ns(anomaly)),
+    )
+
+
+def _span_around(onset_ns: int, fault: FaultWindow | None, *, end_ns: int) -> AnomalySpan:
+    """Return a span that covers the onset and its ``fault``, but does not go beyond ``end_ns``."""
+    if fault is None:
+        ended_ns = min(onset_ns + _SHOWN_AFTER_FAULT_NS, end_ns)
+        return AnomalySpan(at_ns=onset_ns, began_ns=onset_ns, ended_ns=ended_ns)
+    return AnomalySpan(
+        at_ns=max(onset_ns, fault.began),  # The marker never precedes the fault.
+        began_ns=min(onset_ns, fault.began),
+        ended_ns=min(max(onset_ns, fault.ended) + _SHOWN_AFTER_FAULT_NS, end_ns),
     )
 
 

@@ -36,8 +36,13 @@ from hearsay.histories.text.formatting import format_seconds
 ELECTION_TIMEOUTS_MIN: Final = 5
 """The traces must show this many election time-outs before their randomness is checked.
 
-So many random time-outs are very unlikely to all be within 1 % of each other.
+So many random time-outs are very unlikely to all be within 1 % of each other.  It is a guess.
 """
+_EQUAL_TIMEOUTS_PERCENT: Final = 1
+"""Time-outs that differ by at most this much are not random; a guess."""
+
+_LEADER_DUE_PERCENT: Final = 50
+"""Some node must lead at some time in this last part of the limit for an election; a guess."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -244,10 +249,10 @@ def _leaderless_periods(
             continue
 
         # Suppose that n0 is cut off from n1 and n2.  It does not help that n0 still leads, nor that
-        # n1 led earlier.  One of the two must lead at some time in the second half of the limit.
-        midpoint_ns = deadline_ns - limits.election_ns // 2
+        # n1 led earlier.  One of the two must lead at some time in the last part of the limit.
+        due_from_ns = deadline_ns - limits.election_ns * _LEADER_DUE_PERCENT // 100
         has_leader = any(
-            leader.since_ns <= deadline_ns and leader.latest_end_ns >= midpoint_ns
+            leader.since_ns <= deadline_ns and leader.latest_end_ns >= due_from_ns
             for leader in leaderships
             if leader.node in healthy
         )
@@ -362,7 +367,7 @@ def _identical_election_timeouts(
 
     shortest_ns = min(timeout.length_ns for timeout in timeouts)
     longest_ns = max(timeout.length_ns for timeout in timeouts)
-    if longest_ns - shortest_ns > shortest_ns // 100:
+    if longest_ns - shortest_ns > shortest_ns * _EQUAL_TIMEOUTS_PERCENT // 100:
         return
 
     timeouts.sort()

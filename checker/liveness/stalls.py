@@ -3,18 +3,18 @@
 A *stall* is a period in which the system gets calls, but serves no read, or no write.  For example,
 n0 leads, and is paused at 2 s.  From then on n1 and n2 refuse every call, until n0 resumes at 70 s.
 With a limit of 60 s this is a violation, and the calls that prove it are those that n1 and n2
-refused: they came without a long pause, and both nodes still refused calls after 62 s.
+refused: they came without a long lull, and both nodes still refused calls after 62 s.
 
 The check narrows the run down in four steps:
 
   1. ``_windows`` finds the times in which the guarantee demands service, by the active faults.
   2. ``_gaps`` finds the long parts of those in which no call succeeded.
-  3. ``_split_at_pauses`` keeps only the times in which clients really kept calling.
+  3. ``_split_at_lulls`` keeps only the times in which clients really kept calling.
   4. ``_is_proven`` demands that a stall exceeds the limit, and that each node which might have
      served was still asked after that.
 
-A *service* is the reads, the writes, or (as ``None``) all calls. A *period* is a time in which the
-same faults are active. A *smart client* looks for the node that serves by itself.
+A *service* is the reads, the writes, or all calls. A *period* is a time in which the same faults
+are active. A *smart client* looks for the node that serves by itself.
 """
 
 from __future__ import annotations
@@ -23,7 +23,7 @@ from bisect import bisect_left, bisect_right
 from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass
 from itertools import filterfalse, pairwise
-from typing import Final, NamedTuple
+from typing import Final, NamedTuple, TypeAlias
 
 from hearsay.base.units import SECOND
 from hearsay.checker.liveness.cluster_state import ClusterState, is_degradation, periods_of
@@ -59,36 +59,42 @@ from hearsay.histories.text.formatting import format_count, format_seconds, join
 STALLS: Final = "stalls"
 """The name of the verdict on stalls."""
 STALL_MIN_NS: Final = SECOND // 2
-"""Shorter stalls are not looked for, unless the limit itself is shorter."""
+"""Shorter stalls are not looked for, unless the limit itself is shorter; a guess.
+
+A call that succeeds counts as a wait, too, if it took longer than this.
+"""
+_LULL_SHARE_MAX: Final = 0.5
+"""A stall ends where no call is in flight for more than this share of the limit; a guess."""
+
+_ALL_CALLS: Final = None
+_Service: TypeAlias = OpClass | None
+"""The reads, the writes, or ``_ALL_CALLS``."""
 
 _CONDITIONAL: Final = (Acquire, Release, CompareAndSet, Transfer)
 """A healthy system may fail these calls, for example because the lock is held."""
-_CALLS: Final = {None: "call", "reads": "read", "writes": "write"}
+_CALLS: Final = {_ALL_CALLS: "call", "reads": "read", "writes": "write"}
 _NO_NODE: Final = ""
 """The node of a call whose smart client found no node to serve it, or does not say which."""
 
 
 class _Call(NamedTuple):
-    """A call, which shows that the system did not serve from ``began_ns`` to ``unserved_ns``.
+    """A call that shows that nobody served from ``began_ns`` to ``unserved_until_ns``.
 
-    ``may_be_answer`` is true if it failed, but a healthy system might have failed it, too.
+    ``may_be_proper_refusal`` is true if a healthy system might have refused it, too.
     """
 
     node: str
     began_ns: int
     ended_ns: int
-    unserved_ns: int
-    may_be_answer: bool
+    unserved_until_ns: int
+    may_be_proper_refusal: bool
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Stall:
-    """From ``began_ns`` to ``ended_ns``, none of ``calls`` succeeded.
+    """From ``began_ns`` to ``ended_ns``, none of the ``calls`` of this ``service`` succeeded."""
 
-    These are the calls of one ``service``, or all calls if that is ``None``.
-    """
-
-    service: OpClass | None
+    service: _Service
     began_ns: int
     ended_ns: int
     calls: Sequence[_Call]
@@ -133,19 +139,23 @@ class StallChecker:
         self._cluster_events = _without_ineffective_partitions(without_calls(events))
         self._periods = list(periods_of(self._cluster_events))
         self._starts_ns = [period.since_ns for period in self._periods]
-        self._could_serve = [guarantee.could_serve(period.state) for period in self._periods]
-        self._cut_off = [guarantee.cut_off(period.state) for period in self._periods]
+        self._able_nodes_by_period = [
+            guarantee.could_serve(period.state) for period in self._periods
+        ]
+        self._cut_off_nodes_by_period = [
+            guarantee.cut_off(period.state) for period in self._periods
+        ]
 
         self._ended_ns = {event.op: event.time for event in events if type(event) is Completed}
         self._first_fault_ns = min((fault.began for fault in history.faults), default=FOREVER)
-        self._ops: dict[OpClass | None, Sequence[Op]] = {None: history.ops}
+        self._ops: dict[_Service, Sequence[Op]] = {_ALL_CALLS: history.ops}
         self._ops.update(ops_by_class(history).items())
 
     def stalls(self) -> Iterator[Stall]:
         """Yield the stalls of the nodes that had to serve; those of all calls come first."""
         for service, since_ns, until_ns in self._times_without_service():
             calls = self._calls_to_majority(self._ops[service], since_ns, until_ns)
-            yield from self._split_at_pauses(service, calls, since_ns, until_ns)
+            yield from self._split_at_lulls(service, calls, since_ns, until_ns)
 
     def longest_ns(self) -> int:
         """Return the longest time that clients waited for a majority that had to serve.
@@ -155,9 +165,9 @@ class StallChecker:
         """
         longest_ns = 0
         for service, since_ns, until_ns in self._times_without_service():
-            calls = self._calls_between(self._ops[service], since_ns, until_ns)
-            waits = (call._replace(unserved_ns=call.ended_ns) for call in calls)
-            for stall in self._split_at_pauses(service, waits, since_ns, until_ns):
+            calls = self._unserved_calls_between(self._ops[service], since_ns, until_ns)
+            waits = (call._replace(unserved_until_ns=call.ended_ns) for call in calls)
+            for stall in self._split_at_lulls(service, waits, since_ns, until_ns):
                 longest_ns = max(longest_ns, stall.duration_ns)
         return longest_ns
 
@@ -170,13 +180,10 @@ class StallChecker:
 
         proven: list[Stall] = []
         for stall in stalls:
-            # A lock that is held for a minute is rightly refused for a minute.  So the stall must
-            # still exceed the limit when the failures that may be proper answers are left out.
-            certain = [call for call in stall.calls if not call.may_be_answer]
-            parts = self._split_at_pauses(stall.service, certain, stall.began_ns, stall.ended_ns)
-            if any(map(self._is_proven, parts)) and not _is_part_of_total(stall, proven):
+            if self._is_proven(stall) and not _overlaps_stall_of_all_calls(stall, proven):
                 proven.append(stall)
 
+        # These doubts decide the verdict only if no stall is proven.
         undecided = (
             self._check_ambiguous_failures(stalls)
             or self._check_nodes_not_asked()
@@ -192,12 +199,13 @@ class StallChecker:
 
     # --- finding stalls ------------------------------------------------------------
 
-    def _times_without_service(self) -> Iterator[tuple[OpClass | None, int, int]]:
+    def _times_without_service(self) -> Iterator[tuple[_Service, int, int]]:
         """Yield (service, since, until) for each long time in which the majority did not serve."""
         windows = list(self._windows())
         for service, ops in self._ops.items():
             # A leader that is cut off may go on answering, but that is no service of the majority.
-            served = (op for op in ops if op.node not in self._cut_off[self._period_at(op.invoked)])
+            cut_off = self._cut_off_nodes_by_period
+            served = (op for op in ops if op.node not in cut_off[self._period_index_at(op.invoked)])
             for since_ns, until_ns in self._gaps(ok_completion_times(served), windows):
                 yield service, since_ns, until_ns
 
@@ -225,7 +233,7 @@ class StallChecker:
         if len(after.faults) > len(before.faults):
             return True
         # These are sets: some node that could serve before no longer can.
-        return not self._could_serve[index - 1] <= self._could_serve[index]
+        return not self._able_nodes_by_period[index - 1] <= self._able_nodes_by_period[index]
 
     def _gaps(
         self, successes_ns: Sequence[int], windows: Iterable[tuple[int, int]]
@@ -240,27 +248,31 @@ class StallChecker:
 
     def _calls_to_majority(self, ops: Sequence[Op], since_ns: int, until_ns: int) -> list[_Call]:
         """Return the calls in this time that the majority should have served."""
-        others = {_NO_NODE}
+        always_counted = {_NO_NODE}
         if self._clients_choose_nodes:
             # n1 and n2 send a smart client back to n0, which is paused, and the journal names only
             # n0.  That is the fault of n1 and n2 if the system itself says that n0 still leads.
-            others |= self._unreplaced_leaders(since_ns, until_ns)
+            always_counted |= self._unreplaced_leaders(since_ns, until_ns)
 
         return [
             call
-            for call in self._calls_between(ops, since_ns, until_ns)
-            if call.node in others or self._should_serve(call.node, max(call.began_ns, since_ns))
+            for call in self._unserved_calls_between(ops, since_ns, until_ns)
+            if call.node in always_counted
+            or self._should_serve(call.node, max(call.began_ns, since_ns))
         ]
 
     def _should_serve(self, node: str, time_ns: int) -> bool:
         """Return whether a failed call to ``node`` at this time counts against the majority."""
-        index = self._period_at(time_ns)
+        index = self._period_index_at(time_ns)
         # A smart client that stays with a slow follower shows nothing about the healthy nodes.
         if self._clients_choose_nodes and node in self._periods[index].state.degraded:
             return False
-        return node in self._could_serve[index]
+        return node in self._able_nodes_by_period[index]
 
-    def _calls_between(self, ops: Sequence[Op], since_ns: int, until_ns: int) -> Iterator[_Call]:
+    def _unserved_calls_between(
+        self, ops: Sequence[Op], since_ns: int, until_ns: int
+    ) -> Iterator[_Call]:
+        """Yield the calls that show a lack of service at some moment of this time."""
         for op in ops[: bisect_left(ops, until_ns, key=lambda op: op.invoked)]:
             ended_ns = self._ended_ns.get(op.index, op.invoked)
             if ended_ns <= since_ns:
@@ -273,17 +285,17 @@ class StallChecker:
             # A fault may have swallowed this call, while a later one would have been served.  It
             # then shows only that it began in a stall.
             may_be_lost = lacks_answer(op.outcome) and ended_ns > self._first_fault_ns
-            unserved_ns = op.invoked if may_be_lost else ended_ns
+            unserved_until_ns = op.invoked if may_be_lost else ended_ns
 
             is_refused = isinstance(op.outcome, Failed) and not lacks_answer(op.outcome)
-            may_be_answer = is_refused and isinstance(op.call, _CONDITIONAL)
-            if unserved_ns > since_ns:
-                yield _Call(op.node, op.invoked, ended_ns, unserved_ns, may_be_answer)
+            may_be_proper_refusal = is_refused and isinstance(op.call, _CONDITIONAL)
+            if unserved_until_ns > since_ns:
+                yield _Call(op.node, op.invoked, ended_ns, unserved_until_ns, may_be_proper_refusal)
 
-    def _split_at_pauses(
-        self, service: OpClass | None, calls: Iterable[_Call], since_ns: int, until_ns: int
+    def _split_at_lulls(
+        self, service: _Service, calls: Iterable[_Call], since_ns: int, until_ns: int
     ) -> Iterator[Stall]:
-        """Yield a stall for each series of ``calls`` that has no pause of half the limit.
+        """Yield a stall for each series of ``calls`` that has no long lull.
 
         A write that fails in an election, and another that fails a minute later on a dead
         connection, say nothing about the time between them.
@@ -291,7 +303,8 @@ class StallChecker:
         all_series: list[list[_Call]] = []
         busy_until_ns = 0
         for call in calls:
-            if not all_series or 2 * (call.began_ns - busy_until_ns) > self._guarantee.stall_max_ns:
+            lull_ns = call.began_ns - busy_until_ns
+            if not all_series or lull_ns > _LULL_SHARE_MAX * self._guarantee.stall_max_ns:
                 all_series.append([])
             all_series[-1].append(call)
             busy_until_ns = max(busy_until_ns, call.ended_ns)
@@ -300,15 +313,15 @@ class StallChecker:
             yield Stall(
                 service=service,
                 began_ns=max(since_ns, series[0].began_ns),
-                ended_ns=min(until_ns, max(call.unserved_ns for call in series)),
+                ended_ns=min(until_ns, max(call.unserved_until_ns for call in series)),
                 calls=series,
             )
 
-    def _period_at(self, time_ns: int) -> int:
+    def _period_index_at(self, time_ns: int) -> int:
         return bisect_right(self._starts_ns, time_ns) - 1
 
     def _faults_at(self, time_ns: int) -> Sequence[FaultBegan]:
-        return self._periods[self._period_at(time_ns)].state.faults
+        return self._periods[self._period_index_at(time_ns)].state.faults
 
     def _successors(self, time_ns: int) -> set[str]:
         """Return the nodes that took over under the faults that were active at ``time_ns``."""
@@ -317,11 +330,12 @@ class StallChecker:
         return {end.successor for end in ends if end.fault in active and end.successor}
 
     def _unreplaced_leaders(self, since_ns: int, until_ns: int) -> set[str]:
-        """Return the nodes that led when the faults of this time began, if no other took over."""
+        """Return the old leaders under the faults that last until the limit, if none took over."""
         if self._successors(since_ns):
             return set()
-        lasting = self._faults_at(min(until_ns, since_ns + self._guarantee.stall_max_ns) - 1)
-        return {fault.leader for fault in lasting if fault.leader is not None}
+        last_moment_ns = min(until_ns, since_ns + self._guarantee.stall_max_ns) - 1
+        still_active = self._faults_at(last_moment_ns)
+        return {fault.leader for fault in still_active if fault.leader is not None}
 
     # --- proving them --------------------------------------------------------------
 
@@ -329,6 +343,13 @@ class StallChecker:
         return stall.duration_ns > self._guarantee.stall_max_ns
 
     def _is_proven(self, stall: Stall) -> bool:
+        # A lock that is held for a minute is rightly refused for a minute.  So the stall must still
+        # exceed the limit when the failures that may be proper answers are left out.
+        certain = [call for call in stall.calls if not call.may_be_proper_refusal]
+        parts = self._split_at_lulls(stall.service, certain, stall.began_ns, stall.ended_ns)
+        return any(map(self._is_too_long_at_all_nodes, parts))
+
+    def _is_too_long_at_all_nodes(self, stall: Stall) -> bool:
         return self._is_too_long(stall) and not self._nodes_not_asked(stall)
 
     def _nodes_not_asked(self, stall: Stall) -> frozenset[str]:
@@ -336,18 +357,20 @@ class StallChecker:
 
         With two clients for three nodes, n1 may refuse every call because n2 leads.
         """
-        limit_ns = stall.began_ns + self._guarantee.stall_max_ns
-        candidates = self._could_serve[self._period_at(limit_ns)]
+        deadline_ns = stall.began_ns + self._guarantee.stall_max_ns
+        asked = {call.node for call in stall.calls if call.unserved_until_ns > deadline_ns}
+        return self._nodes_that_might_serve(stall, deadline_ns) - asked
+
+    def _nodes_that_might_serve(self, stall: Stall, deadline_ns: int) -> frozenset[str]:
+        healthy = self._able_nodes_by_period[self._period_index_at(deadline_ns)]
         if self._clients_choose_nodes:
             # They would have found any node that serves, unless they missed a known failover.
-            candidates &= self._successors(stall.began_ns)
-        else:
-            # Clients call only some roles: the routers, say, and not the stores behind them.
-            called = {op.node for op in self._history.ops}
-            groups = (group for group in self._guarantee.roles.groups if group & called)
-            candidates &= frozenset[str]().union(*groups)
+            return healthy & self._successors(stall.began_ns)
 
-        return candidates - {call.node for call in stall.calls if call.unserved_ns > limit_ns}
+        # Clients call only some roles: the routers, say, and not the stores behind them.
+        called = {op.node for op in self._history.ops}
+        groups = (group for group in self._guarantee.roles.groups if group & called)
+        return healthy & frozenset[str]().union(*groups)
 
     def _is_failed_recovery(self, stall: Stall) -> bool:
         """Return whether ``stall`` never ended, and the run already reports that as a violation."""
@@ -360,8 +383,8 @@ class StallChecker:
 
     def _check_ambiguous_failures(self, stalls: Iterable[Stall]) -> Inconclusive | None:
         """Return ``Inconclusive`` if only failures that may be proper answers show a violation."""
-        # Unlike in ``check``, the failures that may be proper answers count here.
-        stall = next(filter(self._is_proven, stalls), None)
+        # Unlike in ``_is_proven``, the failures that may be proper answers count here.
+        stall = next(filter(self._is_too_long_at_all_nodes, stalls), None)
         if stall is None:
             return None
         return Inconclusive(
@@ -373,7 +396,7 @@ class StallChecker:
 
     def _check_nodes_not_asked(self) -> Inconclusive | None:
         """Return ``Inconclusive`` if clients saw a stall beyond the limit, but at too few nodes."""
-        too_long = filter(self._is_too_long, self._stalls_until_next_step())
+        too_long = filter(self._is_too_long, self._stalls_at_ends_of_periods())
         stall = next(filterfalse(self._is_failed_recovery, too_long), None)
         if stall is None:
             return None
@@ -407,8 +430,8 @@ class StallChecker:
                 )
         return None
 
-    def _stalls_until_next_step(self) -> Iterator[Stall]:
-        """Yield the stalls that clients saw, at whichever nodes, until a fault began or ended."""
+    def _stalls_at_ends_of_periods(self) -> Iterator[Stall]:
+        """Yield the stalls, at whichever nodes, that lasted until a fault began or ended."""
         # The last period is left out, because it never ends.
         *bounded, _ = self._periods
         limit_ns = self._guarantee.stall_max_ns  # Leaving out shorter periods only saves time.
@@ -420,13 +443,15 @@ class StallChecker:
             for period in periods:
                 # The old leader may answer again a moment before the end of its fault is journaled.
                 until_ns = period.until_ns - FAULT_ONSET_SLACK_NS
-                earlier_ns = successes_ns[: bisect_left(successes_ns, until_ns)]
-                since_ns = max([period.since_ns, *earlier_ns[-1:]])
-                calls = self._calls_between(ops, since_ns, until_ns)
-                yield from self._split_at_pauses(service, calls, since_ns, until_ns)
+                since_ns = period.since_ns
+                if earlier_count := bisect_left(successes_ns, until_ns):
+                    last_success_ns = successes_ns[earlier_count - 1]
+                    since_ns = max(since_ns, last_success_ns)
+                calls = self._unserved_calls_between(ops, since_ns, until_ns)
+                yield from self._split_at_lulls(service, calls, since_ns, until_ns)
 
     def _anomaly(self, stall: Stall) -> Anomaly:
-        state = self._periods[self._period_at(stall.began_ns)].state
+        state = self._periods[self._period_index_at(stall.began_ns)].state
         hint = (
             "if longer stalls are by design, raise stall_max_s in your system's class (by default"
             " it is recovery_timeout_s); if no other node is meant to take over, declare"
@@ -476,9 +501,9 @@ def _without_ineffective_partitions(events: Sequence[Event]) -> list[Event]:
     ]
 
 
-def _is_part_of_total(stall: Stall, reported: Iterable[Stall]) -> bool:
+def _overlaps_stall_of_all_calls(stall: Stall, reported: Iterable[Stall]) -> bool:
     """Return whether a stall of all calls overlaps this one, and so says the same and more."""
-    totals = (other for other in reported if other.service is None)
+    totals = (other for other in reported if other.service is _ALL_CALLS)
     return any(
         stall.began_ns < total.ended_ns and total.began_ns < stall.ended_ns for total in totals
     )

@@ -16,7 +16,7 @@ from typing import Final, NamedTuple
 from hearsay.base.units import SECOND
 from hearsay.checker.by_workload.total_queue import failed_dequeue_warnings
 from hearsay.checker.inconclusive.fault_outcomes import fault_outcomes
-from hearsay.checker.liveness.fault_timeline import UndisturbedPeriods
+from hearsay.checker.liveness.fault_timeline import UndisturbedTimes
 from hearsay.checker.verdicts.reasons import reasons_of
 from hearsay.histories.calls.call import Code, Ok, lacks_answer
 from hearsay.histories.calls.program_runs import RunProgram, is_call_of
@@ -149,7 +149,7 @@ def _skipped_faults(events: Sequence[Event]) -> Iterator[str]:
 def _fault_free_spans(options: RunOptions, events: Sequence[Event], main: _Span) -> Iterator[_Span]:
     """Yield the parts of the ``main`` phase in which no fault affected the clients."""
     timeout_ns = options.operation_timeout_ms * SECOND // 1000
-    for since_ns, until_ns in UndisturbedPeriods(events).periods:
+    for since_ns, until_ns in UndisturbedTimes(events).intervals:
         # A call that a fault has hit may keep its client busy for one time-out more. The period
         # that begins at 0 follows no fault.
         start_ns = since_ns + timeout_ns if since_ns else 0

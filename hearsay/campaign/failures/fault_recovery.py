@@ -21,7 +21,7 @@ from dataclasses import dataclass
 from typing import Final
 
 from hearsay.checker.interface.observations import elements_of, identities_of
-from hearsay.checker.liveness.fault_timeline import RECOVERY_MIN_NS
+from hearsay.checker.liveness.fault_timeline import SETTLING_MIN_NS
 from hearsay.checker.losses.missed_writes import accesses_of
 from hearsay.histories.calls.call import Ok
 from hearsay.histories.calls.op_classes import class_of
@@ -61,7 +61,7 @@ def recovery_windows(history: History, faults: Iterable[FaultWindow]) -> list[tu
         ops = [op for op in history.ops if since_ns <= op.invoked < until_ns]
         # An election that began under the fault may end after it.  A much later one has another
         # cause, so its losses are not those of the fault.
-        takeover_ns = ended_ns + max(ended_ns - began_ns, RECOVERY_MIN_NS)
+        takeover_ns = ended_ns + max(ended_ns - began_ns, SETTLING_MIN_NS)
         last_answers_ns = _last_answers_ns(ops, takeover_ns)
         rivals = {node: last for node, last in last_answers_ns.items() if last > ended_ns}
 

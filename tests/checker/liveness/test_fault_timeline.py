@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from hearsay.checker.liveness.fault_timeline import FaultTimeline, UndisturbedPeriods
+from hearsay.checker.liveness.fault_timeline import FaultTimeline, UndisturbedTimes
 from hearsay.histories.calls.call import Ok
 from hearsay.histories.cluster.event import Completed, Invoked, Note
 from hearsay.histories.op import FOREVER
@@ -31,8 +31,8 @@ def test_progress_is_expected_within_the_run_unless_a_fault_degrades_the_cluster
 
 def test_nothing_is_undisturbed_before_a_fault_that_begins_with_the_run() -> None:
     events, _ = journal(fault("kill", "n0", span=(0.5, 10)))
-    periods = UndisturbedPeriods(events)
-    assert periods.periods == [(at(12), FOREVER)]
+    periods = UndisturbedTimes(events)
+    assert periods.intervals == [(at(12), FOREVER)]
     assert not periods.cover(at(0), at(0.1))
 
 
@@ -48,12 +48,12 @@ def test_a_node_that_answers_no_more_is_a_standby_unless_all_are_silent(
         for event in events
         if not isinstance(event, Invoked | Completed) or event.time < at(calls_until_s)
     ]
-    assert UndisturbedPeriods(kept).periods[-1] == (at(recovered_s), FOREVER)
+    assert UndisturbedTimes(kept).intervals[-1] == (at(recovered_s), FOREVER)
 
 
 def test_the_time_until_shortly_before_a_fault_is_undisturbed() -> None:
-    periods = UndisturbedPeriods(fault("kill", "n0", span=(5, 10))[:1])  # It never ends.
-    assert periods.periods == [(0, at(4.5))]
+    periods = UndisturbedTimes(fault("kill", "n0", span=(5, 10))[:1])  # It never ends.
+    assert periods.intervals == [(0, at(4.5))]
     assert periods.cover(0, at(4.5))
     assert not periods.cover(0, at(4.5) + 1)
 
@@ -62,4 +62,4 @@ def test_a_recovery_lasts_until_the_last_node_answers_again() -> None:
     events, _ = journal(
         fault("kill", "n0", span=(2, 3)), lambda second: ("n2", 0, Ok()) if second == 4 else None
     )
-    assert UndisturbedPeriods(events).periods[-1] == (at(9.001), FOREVER)
+    assert UndisturbedTimes(events).intervals[-1] == (at(9.001), FOREVER)
