@@ -16,7 +16,7 @@ Value = TypeVar("Value")
 SUBSETS_MAX: Final = 8
 """``ddmin`` tests each part alone only while the input is split into at most this many parts.
 
-A finer split gives parts so small that they rarely fail alone.
+A finer split gives parts so small that they rarely fail alone.  The number is a guess.
 """
 
 
@@ -26,8 +26,9 @@ def ddmin(items: Sequence[Item], fails: Callable[[tuple[Item, ...]], bool]) -> t
     This is guaranteed only if ``fails`` is deterministic. The caller must ensure that ``items`` as
     a whole fails.
 
-    Source: ddmin, Zeller and Hildebrandt 2002, section 3, with two changes. The empty list is tried
-    first, and later parts are dropped before earlier ones, because causes come before effects.
+    Source: ddmin, Zeller and Hildebrandt 2002, section 3, with three changes.  The empty list is
+    tried first.  Small parts are not tried alone, since they rarely fail.  Later parts are dropped
+    before earlier ones, because causes come before effects.
 
     Cost: O(n^2) calls of ``fails`` at worst, O(log n) if one item is to blame.
     """
@@ -63,11 +64,11 @@ def shrink_greedily(
     Each round moves on to the first variant in ``simpler(value)`` that fails, until no variant
     fails. The caller must ensure that ``simpler`` cannot simplify a value forever.
     """
-    candidate: Value | None = value
-    while candidate is not None:
-        value = candidate
-        candidate = next((variant for variant in simpler(value) if fails(variant)), None)
-    return value
+    while True:
+        variant = next(filter(fails, simpler(value)), None)
+        if variant is None:
+            return value
+        value = variant
 
 
 def _reduce_to_subset(
@@ -75,6 +76,7 @@ def _reduce_to_subset(
 ) -> tuple[Item, ...] | None:
     """Return the first part that fails alone; part n lies between ``bounds`` n and n + 1."""
     parts = len(bounds) - 1
+    # Dropping items one by one reaches a lone culprit, too.  With two items, that is the same test.
     are_single_items = parts > 2 and parts == len(items)
     if parts > SUBSETS_MAX or are_single_items:
         return None

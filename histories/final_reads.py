@@ -16,10 +16,14 @@ from hearsay.histories.history import History
 from hearsay.histories.op import Op
 
 
+def is_from_run(history: History) -> bool:
+    """Return whether a run of Hearsay made the history, rather than another tool."""
+    return history.last_reads_from > 0
+
+
 def marks_final_reads(history: History) -> bool:
     """Return whether the history says which reads are final: it is a run's, or marks them."""
-    # ``last_reads_from`` is 0 exactly if the history is not from one of our runs.
-    return history.last_reads_from > 0 or any(op.final for op in history.ops)
+    return is_from_run(history) or any(op.final for op in history.ops)
 
 
 def final_reads(reads: Iterable[Op], history: History, *, are_marked: bool) -> list[Op]:
@@ -34,7 +38,7 @@ def final_reads(reads: Iterable[Op], history: History, *, are_marked: bool) -> l
     """
     if not are_marked:
         return list(reads)[-1:]
-    if not history.last_reads_from:
+    if not is_from_run(history):
         # This is another tool's file, with marks.
         return [op for op in reads if op.final]
     late = (op for op in reads if op.invoked >= history.last_reads_from)

@@ -13,11 +13,11 @@ A log's committed offset tells a new consumer where to resume.  These are the ru
 2.  It is not below an offset that the same node has listed before (nonmonotonic-commit), or whose
     commit the same node has acknowledged (lost-commit).
 
-    Suppose that a node acknowledges a commit of 9, and then lists 5.  That is correct if a late
-    commit of 5 has overwritten the 9, or one of 3 has, and gossip then raised it to 5.  So a lower
-    answer is wrong only if the node acknowledged, before the higher commit began, every commit that
-    the answer may stem from and every still lower one that it was asked for.  Commits at different
-    nodes count as unordered, as they may be in a sequentially consistent store.
+    Suppose that n0 acknowledges a commit of 9, and then lists 5.  A late commit of 5 (or 4) may
+    have overwritten the 9.  So may a late commit of 3 at n0, which another node's 5 then raised.
+    The answer is wrong only if n0 had acknowledged all such commits before the commit of 9 began.
+    Commits at different nodes count as unordered, as in a sequentially consistent store.
+
     One of several nodes may lag behind a commit that it has passed on, so there only its final
     answer must show the commit.  A lone node must show it at once.
 
@@ -42,9 +42,15 @@ from hearsay.histories.text.notation import describe_key, describe_value
 
 _SOURCE: Final = "Maelstrom, kafka"
 
+_NIL_OFFSET: Final = -1
+"""Stands for an answer of nil."""
+
+_FIRST_OFFSET_IF_UNKNOWN: Final = 1
+"""Logs begin at offset 0 or 1, so if no message is known, both may mean "none yet"."""
+
 
 class _Offset(NamedTuple):
-    """An offset that ``op`` committed or listed; -1 if it listed none."""
+    """An offset that ``op`` committed or listed."""
 
     op: Op
     offset: int
@@ -105,7 +111,8 @@ class CommittedOffsets:
         is_single_node = len(set(map(_node, self._history.ops))) == 1
         for log in self._logs.values():
             # If the log's first message has offset 3, an answer of up to 3 skips nothing.
-            none_yet_max = max(0, first_offsets.get(log.key, 1))
+            first_offset = first_offsets.get(log.key, _FIRST_OFFSET_IF_UNKNOWN)
+            none_yet_max = max(0, first_offset)
             for node in log.listed:
                 yield from self._check_node(log, node, none_yet_max, is_single_node=is_single_node)
 
@@ -140,7 +147,7 @@ class CommittedOffsets:
         if isinstance(step, Commit):
             log.acknowledged[_node(op)].append(_Offset(op, step.offset))
         elif answer is None or type(answer) is int:
-            log.listed[_node(op)].append(_Offset(op, -1 if answer is None else answer))
+            log.listed[_node(op)].append(_Offset(op, _NIL_OFFSET if answer is None else answer))
         else:
             text = (
                 f"{_describe_listing(log, op, describe_value(answer))}, which is not a whole number"
@@ -165,27 +172,38 @@ def _check_regression(
     log: _Log, answer: _Offset, acknowledged: list[_Offset], listed: list[_Offset]
 ) -> Anomaly | None:
     """Report if ``answer`` breaks rule 2, given what its node ``acknowledged`` and ``listed``."""
-    # Any of these commits explains the answer, if it can have come after the higher one.
+    overwrites = _possible_overwrites(log, answer)
+
+    def is_not_overwritten(commits: list[Op]) -> bool:
+        return all(_is_applied_before(old, new) for old in overwrites for new in commits)
+
+    for commit in _higher_and_earlier(acknowledged, answer):
+        if is_not_overwritten([commit.op]):
+            return _regression_anomaly(log, answer, commit, is_commit=True)
+    for listing in _higher_and_earlier(listed, answer):
+        origins = log.origins(listing)  # A listing that stems from no commit meant "none yet".
+        if origins and is_not_overwritten(origins):
+            return _regression_anomaly(log, answer, listing, is_commit=False)
+    return None
+
+
+def _possible_overwrites(log: _Log, answer: _Offset) -> list[Op]:
+    """Return the commits that would explain ``answer`` if they came after a higher one."""
     node = _node(answer.op)
-    lower = [
+    lower_at_node = [
         op
         for op, offset in log.commits_before(answer)
         if offset < answer.offset and _node(op) == node
     ]
-    lower += log.origins(answer)
+    return lower_at_node + log.origins(answer)
 
-    for earlier, is_commit in ((acknowledged, True), (listed, False)):
-        for higher in reversed(earlier):
-            # An answer of nil is stored as -1. It does not go back from 0, which may also mean
-            # "none yet".
-            if higher.offset <= max(answer.offset, 0) or not precedes(higher.op, answer.op):
-                continue
-            higher_commits = [higher.op] if is_commit else log.origins(higher)
-            if not higher_commits:
-                continue  # An earlier answer that stems from no commit meant "none yet".
-            if all(_is_before(old, new) for old in lower for new in higher_commits):
-                return _regression_anomaly(log, answer, higher, is_commit=is_commit)
-    return None
+
+def _higher_and_earlier(offsets: list[_Offset], answer: _Offset) -> Iterator[_Offset]:
+    """Yield the ``offsets`` from which ``answer`` goes back, the latest first."""
+    answered = max(answer.offset, 0)  # Nil does not go back from 0, which may mean "none yet", too.
+    for other in reversed(offsets):
+        if other.offset > answered and precedes(other.op, answer.op):
+            yield other
 
 
 def _regression_anomaly(log: _Log, answer: _Offset, higher: _Offset, *, is_commit: bool) -> Anomaly:
@@ -201,7 +219,7 @@ def _regression_anomaly(log: _Log, answer: _Offset, higher: _Offset, *, is_commi
     return anomaly(kind, _SOURCE, (higher.op, answer.op), text)
 
 
-def _is_before(old: Op, new: Op) -> bool:
+def _is_applied_before(old: Op, new: Op) -> bool:
     """Return whether one node got both commits, and acknowledged ``old`` before ``new`` began."""
     return isinstance(old.outcome, Ok) and _node(old) == _node(new) and precedes(old, new)
 

@@ -8,9 +8,10 @@ from __future__ import annotations
 
 from collections.abc import Hashable, Iterator
 from dataclasses import replace
+from typing import NamedTuple
 
 from hearsay.checker.interface.observations import elements_of, identities_of
-from hearsay.checker.verdicts.verdict import Anomaly, Invalid, Verdict
+from hearsay.checker.verdicts.verdict import Anomaly, Invalid, Verdict, with_more_evidence
 from hearsay.histories.calls.call import (
     Add,
     Append,
@@ -48,7 +49,7 @@ def with_failed_sources(verdict: Verdict, history: History) -> Verdict:
 
     def with_sources(anomaly: Anomaly) -> Anomaly:
         sources = [source for index in anomaly.evidence for source in sources_of(history.op(index))]
-        return replace(anomaly, ops=sources)
+        return with_more_evidence(anomaly, sources)
 
     return replace(verdict, anomalies=tuple(map(with_sources, verdict.anomalies)))
 
@@ -62,16 +63,24 @@ def _values_with_only_failed_writes(history: History) -> dict[tuple[str, Hashabl
     }
     failed: dict[tuple[str, Hashable], Op] = {}
     for op in history.ops:
-        for key, value, is_refused in attempted_writes(op):
-            if is_refused or isinstance(op.outcome, Failed):
+        for key, value, is_refused_swap in attempted_writes(op):
+            if is_refused_swap or isinstance(op.outcome, Failed):
                 failed.setdefault((key, fast_value_key(value)), op)
             else:
                 written.add((key, fast_value_key(value)))
     return {write_id: op for write_id, op in failed.items() if write_id not in written}
 
 
-def attempted_writes(op: Op) -> Iterator[tuple[str, Value, bool]]:
-    """Yield (key, value, whether the answer refuses it) for each write in ``op``."""
+class AttemptedWrite(NamedTuple):
+    """A write; ``is_refused_swap`` if it is a compare-and-set that found another value."""
+
+    key: str
+    value: Value
+    is_refused_swap: bool
+
+
+def attempted_writes(op: Op) -> Iterator[AttemptedWrite]:
+    """Yield each write in ``op``, whatever its outcome."""
     for step in steps_of(op.call):
         if isinstance(step, Write | Add | Append | Enqueue | CompareAndSet):
-            yield step.key, written_value(step), did_not_swap(op)
+            yield AttemptedWrite(step.key, written_value(step), did_not_swap(op))

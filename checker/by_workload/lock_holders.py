@@ -12,14 +12,14 @@ from dataclasses import replace
 from itertools import count
 from typing import Final
 
-from hearsay.checker.interface.initial_state import renumbered
+from hearsay.base.units import Nanos
+from hearsay.checker.interface.initial_state import ADDED_OP, renumbered
 from hearsay.checker.verdicts.verdict import Invalid, Verdict
 from hearsay.histories.calls.call import Acquire, Failed, Indeterminate, Ok, Release
 from hearsay.histories.cluster.fault_effects import Effect, effects_of
 from hearsay.histories.history import History
 from hearsay.histories.op import FOREVER, Op, ProcessId, replace_fields
 
-_KILLS: Final = Effect.ENDS_PROCESS | Effect.MAY_END_PROCESS
 _HINT: Final = (
     "the history would be valid if a lock ended with the node through which it was taken; if yours"
     " do, set locks_end_with_holder = True in your system"
@@ -38,17 +38,16 @@ def check_with_killed_holders(history: History, check: Callable[[History], Verdi
     if not isinstance(verdict, Invalid):
         return verdict
     ops = _with_releases(history)
-    has_kills = any(op.index < 0 for op in ops)
-    if not has_kills or isinstance(_check_renumbered(history, ops, check), Invalid):
+    has_added = any(op.index == ADDED_OP for op in ops)
+    if not has_added or isinstance(_check_renumbered(history, ops, check), Invalid):
         return verdict
     with_hints = tuple(replace(anomaly, hint=_HINT) for anomaly in verdict.anomalies)
     return replace(verdict, anomalies=with_hints)
 
 
 def _with_releases(history: History) -> list[Op]:
-    """Return the operations, with a release of index -1 for each lock whose holder was killed."""
-    # A user's own kind of fault may kill, too.
-    kills = [fault for fault in history.faults if effects_of(fault.kind, _KILLS) & _KILLS]
+    """Return the operations, with an added release for each lock whose holder was killed."""
+    kills = [fault for fault in history.faults if _may_kill(fault.kind)]
     processes = count(max((op.process for op in history.ops), default=0) + 1)
     ops = list(history.ops)
 
@@ -67,20 +66,31 @@ def _with_releases(history: History) -> list[Op]:
             if killed_at >= released_at:
                 continue  # No kill hit the node while it held the lock.
 
-            if release:  # A node that was started again may acknowledge the release of any lock.
+            may_end_from = killed_at
+            if release:
+                # n0 is killed and restarted, and then acknowledges the release of a lock that had
+                # already ended.  That answer proves nothing, so the added release replaces it.
                 ops.remove(release)
-                killed_at = min(killed_at, release.invoked)
-            ops.append(
-                Op(
-                    index=-1,
-                    process=ProcessId(next(processes)),
-                    call=Release(call.key, call.owner, call.permits),
-                    outcome=Indeterminate("its holder was killed"),
-                    invoked=max(killed_at, op.invoked),
-                    completed=FOREVER,
-                )
-            )
+                may_end_from = min(killed_at, release.invoked)
+            process = ProcessId(next(processes))
+            ops.append(_release_by_kill(call, process, max(may_end_from, op.invoked)))
     return sorted(ops, key=lambda op: op.invoked)
+
+
+def _may_kill(fault_kind: str) -> bool:
+    effects = effects_of(fault_kind, default=Effect.MAY_END_PROCESS)  # A user's fault may kill.
+    return Effect.ENDS_PROCESS in effects or Effect.MAY_END_PROCESS in effects
+
+
+def _release_by_kill(acquire: Acquire, process: ProcessId, from_ns: Nanos) -> Op:
+    return Op(
+        index=ADDED_OP,
+        process=process,
+        call=Release(acquire.key, acquire.owner, acquire.permits),
+        outcome=Indeterminate("its holder was killed"),
+        invoked=from_ns,
+        completed=FOREVER,
+    )
 
 
 def _check_renumbered(

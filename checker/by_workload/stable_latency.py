@@ -3,8 +3,9 @@
 from __future__ import annotations
 
 from collections.abc import Hashable, Iterator, Mapping
-from typing import Final
+from typing import Final, NamedTuple
 
+from hearsay.base.units import MS
 from hearsay.checker.interface.observations import elements_of, identities_of
 from hearsay.checker.metrics.metrics import STABLE_LATENCY_MAX, STABLE_LATENCY_MEDIAN, Metric
 from hearsay.histories.calls.call import Add, Ok, Read
@@ -45,34 +46,44 @@ def stable_latencies(history: History) -> list[Metric]:
     ]
 
 
+class _Read(NamedTuple):
+    op: Op
+    element_ids: tuple[Hashable, ...]
+
+
 def _latencies_ms(part: History) -> Iterator[int]:
-    known_at_ns: dict[Hashable, int] = {}
-    reads: list[tuple[Op, tuple[Hashable, ...]]] = []
-    for op in part.ops:
-        match op.call, op.outcome:
-            case Add(element=element), outcome:
-                element_id = fast_value_key(element)
-                acknowledged = op.completed if isinstance(outcome, Ok) else FOREVER
-                known_at_ns[element_id] = min(known_at_ns.get(element_id, FOREVER), acknowledged)
-            case Read(), Ok(values=(value,)):
-                reads.append((op, identities_of(elements_of(value))))
-            case _:
-                pass
+    reads = [
+        _Read(op, identities_of(elements_of(op.outcome.values[0])))
+        for op in part.ops
+        if isinstance(op.call, Read) and isinstance(op.outcome, Ok) and len(op.outcome.values) == 1
+    ]
     if not reads:
         return
+    known_at_ns = _known_at_ns(part, reads)
+
+    # Go back in time, to the last read that lacks each stable element.
+    not_yet_missed = known_at_ns.keys() & reads[-1].element_ids
+    for read, element_ids in reversed(reads):
+        stable_from_ns = read.invoked + 1  # Just after this read began.
+        for element_id in not_yet_missed.difference(element_ids):
+            not_yet_missed.remove(element_id)
+            yield max(0, stable_from_ns - known_at_ns[element_id]) // MS
+    yield from (0 for _ in not_yet_missed)
+
+
+def _known_at_ns(part: History, reads: list[_Read]) -> dict[Hashable, int]:
+    """Return when an answer first showed each element that was added; ``FOREVER`` if none did."""
+    known_at_ns: dict[Hashable, int] = {}
+    for op in part.ops:
+        if isinstance(op.call, Add):
+            element_id = fast_value_key(op.call.element)
+            acknowledged = op.completed if isinstance(op.outcome, Ok) else FOREVER
+            known_at_ns[element_id] = min(known_at_ns.get(element_id, FOREVER), acknowledged)
 
     # A read may show an element before its addition is acknowledged.
     unseen = set(known_at_ns)
-    for read, ids in sorted(reads, key=lambda pair: pair[0].completed):
+    for read, ids in sorted(reads, key=lambda read: read.op.completed):
         for element_id in unseen.intersection(ids):
             known_at_ns[element_id] = min(known_at_ns[element_id], read.completed)
             unseen.remove(element_id)
-
-    # Going back in time, ``stable`` has the stable elements that every later read has.
-    _, last_ids = reads[-1]
-    stable = {element_id for element_id in last_ids if element_id in known_at_ns}
-    for read, ids in reversed(reads):
-        for element_id in stable.difference(ids):
-            stable.remove(element_id)
-            yield max(0, read.invoked + 1 - known_at_ns[element_id]) // 1_000_000
-    yield from (0 for _ in stable)  # No read ever missed these.
+    return known_at_ns

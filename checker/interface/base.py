@@ -34,10 +34,13 @@ if TYPE_CHECKING:
 
 TIMEOUT_S: Final = 30.0
 TIMEOUT_PER_OP_S: Final = 0.001
-"""A user's checker hangs if it takes longer than ``TIMEOUT_S``, and this much per operation."""
+"""A user's checker hangs if it takes longer than ``TIMEOUT_S``, and this much per operation.
+
+Both are guesses.
+"""
 
 ANOMALIES_MAX: Final = 1_000_000
-"""A user's checker is stopped once it has yielded this many findings."""
+"""A user's checker is stopped once it has yielded this many findings; a guess."""
 
 Findings: TypeAlias = Iterable[Anomaly | Inconclusive] | Inconclusive
 """What a user's checker yields or returns."""
@@ -59,8 +62,8 @@ class Budget:
     """Limits on the memory and time of a check; beyond them it must answer ``Inconclusive``.
 
     Attributes:
-        states_max: The most configurations that a search may keep.
-        bytes_max: The most memory that the configurations may take, in bytes.
+        states_max: The most configurations that a search may keep; the default is a guess.
+        bytes_max: The most memory that the configurations may take; the default is a guess.
         deadline: A callback that returns true once the time is up; checkers read no clocks.
         on_violation: A callback that learns of a violation as soon as it is certain. It returns the
             deadline for the search for smaller evidence; without it, ``deadline`` still applies.
@@ -79,7 +82,7 @@ class Budget:
         return replace(self, states_max=min(self.states_max, states_max))
 
     def for_evidence(self) -> Budget:
-        """Return the budget for explaining a violation, and announce that it is certain."""
+        """Tell ``on_violation`` that a violation is certain; return the budget to explain it."""
         if self.on_violation is None:
             return self
         return replace(self, deadline=self.on_violation(), on_violation=None)
@@ -92,6 +95,7 @@ def count_observations(history: History) -> Observations:
     """
     used = history.observations()
     if used == 1 and all(type(op.call) is GenerateId for op in history.first_of_each_function()):
+        # A lone identifier cannot be a duplicate, so it checks nothing.
         alone = (("generated identifiers with no other to compare with", 1),)
         return Observations(used=0, what="identifiers", left_out=alone)
     return Observations(
@@ -135,10 +139,11 @@ class Checker:
     ``count_losses`` on a fresh copy of your instance, so they may keep their work in attributes.
 
     Attributes:
-        knows_initial_state: True if it reads ``History.initial``, as it must if its orders may
-            contradict real time.  Otherwise its history begins with calls that build that state.
-        is_search: True if it searches for one order of all calls.  It then runs last, and gets the
-            calls after the final reads at once.  Other checkers first get the history without them.
+        knows_initial_state: True if it reads ``History.initial`` itself.  Otherwise Hearsay puts
+            calls that build that state before the history, which works only if the checker respects
+            real time.
+        is_search: True if it searches for one order of all calls.  It then runs last, on the whole
+            history.  Other checkers first get the history up to the end of the final reads.
         is_progress: True if it demands that calls are answered.  Calls that Hearsay itself kept
             from being answered then do not count against the system.
         needs_run: True if it applies only to a run of its workload, and not to other histories.
@@ -229,8 +234,8 @@ class Checker:
     def with_final_reads(self, verdict: Verdict, history: History, budget: Budget) -> Verdict:
         """Return ``verdict`` with what the final reads add to it; ``history`` ends with them.
 
-        A search counts its losses here.  It calls a loss something else, or even accepts it if its
-        order need not respect real time.
+        A search overrides this to count lost writes.  By itself it reports a lost write only as an
+        impossible answer, and a sequential order may even explain it as a stale read.
         """
         del budget
         return with_unread_keys(verdict, history)
@@ -238,10 +243,10 @@ class Checker:
     def with_isolation(
         self, levels: Iterable[str], assumed: KeyAssumptions | None = None
     ) -> Checker:
-        """Return a copy that demands other ``isolation_levels``; no ``levels`` keeps the old ones.
+        """Return a copy that demands ``levels``; if that is empty, the present ones.
 
         Raises:
-            BadInput: The checker has no use for what it may assume about each key.
+            BadInput: ``assumed`` is given, but this checker cannot use it.
         """
         raise NotImplementedError
 
@@ -259,13 +264,19 @@ def _user_verdict(checker: Checker, history: History, label: str) -> Verdict:
     with wrap_user_errors(label, checker.count_losses):
         counted: object = checker.count_losses(history)
     match counted:
-        case int(lost), int(total), str(what) if 0 <= lost <= total and (found or not lost):
+        case int(lost), int(total), str(what) if _is_valid_count(lost, total, found):
             verdict = conclude(found, count_observations(history), undecided=undecided)
             return with_loss(verdict, lost, total, what)
         case _:
             wanted = '(lost, acknowledged, "noun"), with an anomaly if anything is lost'
             problem = f"counted {counted!r:.80}; count_losses must return {wanted}"
             raise user_error_in(checker.count_losses, f"{label} {problem}")
+
+
+def _is_valid_count(lost: int, acknowledged: int, found: list[Anomaly]) -> bool:
+    if lost and not found:
+        return False  # A loss needs an anomaly that shows it.
+    return 0 <= lost <= acknowledged
 
 
 def _user_findings(

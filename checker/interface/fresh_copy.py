@@ -10,7 +10,7 @@ from typing import Any, Final, TypeVar
 
 T = TypeVar("T")
 
-_STATE: Final = (MemberDescriptorType, MutableMapping, MutableSequence, MutableSet)
+_STATEFUL_MEMBER_TYPES: Final = (MemberDescriptorType, MutableMapping, MutableSequence, MutableSet)
 """The members of a class in which its instances may keep state: slots, and containers."""
 
 
@@ -21,17 +21,20 @@ def fresh_copy(original: T) -> T:
     """
     fresh = object.__new__(type(original))
     copies: dict[int, Any] = {id(original): fresh}
-    for name, value in _attributes(original).items():
-        with suppress(AttributeError):  # With ``__slots__``, it cannot hide a class's attribute.
+    for name, value in _mutable_state(original).items():
+        # An instance with ``__slots__`` cannot get its own copy of a list in its class's body, and
+        # so keeps sharing it.
+        with suppress(AttributeError):
             object.__setattr__(fresh, name, _copy_of(value, copies))
     return fresh
 
 
-def _attributes(original: object) -> dict[str, Any]:
+def _mutable_state(original: object) -> dict[str, Any]:
+    """Return the slots, the class-level containers and the ``__dict__`` of ``original``."""
     found: dict[str, Any] = {}
     for kind in type(original).__mro__:
         for name, member in vars(kind).items():
-            if isinstance(member, _STATE) and not name.startswith("__"):
+            if isinstance(member, _STATEFUL_MEMBER_TYPES) and not name.startswith("__"):
                 with suppress(AttributeError):  # A slot may be empty.
                     found[name] = getattr(original, name)
     return found | getattr(original, "__dict__", {})
@@ -58,6 +61,7 @@ def _copy_by_parts(value: Any, copies: dict[int, Any]) -> Any:
     if not isinstance(value, dict | list | set):
         return value
 
+    # The elements of a set are hashable, so there the shallow copy is enough.
     copied = copies[id(value)] = copy.copy(value)
     if isinstance(copied, dict):
         copied.update({key: _copy_of(item, copies) for key, item in copied.items()})

@@ -75,6 +75,8 @@ def as_checkers(
     Raises:
         BadInput: A ``Checker`` declares something wrong, or its name is taken.
     """
+    # One of the existing checkers may be a model's, and get any of ``_MODEL_NAMES`` later.
+    may_have_model = bool(existing)
     checkers: list[Checker] = []
     for entry in given:
         if isinstance(entry, type):
@@ -87,7 +89,7 @@ def as_checkers(
         if not isinstance(entry, Checker):
             name = getattr(entry, "__name__", type(entry).__name__)
             checkers.append(FunctionChecker(_free_name(name, {*taken, *_MODEL_NAMES}), entry))
-        elif entry.name in taken or (existing and entry.name in _MODEL_NAMES):
+        elif entry.name in taken or (may_have_model and entry.name in _MODEL_NAMES):
             raise BadInput(
                 f"the checker {type(entry).__name__} has the name {entry.name!r}, which another"
                 " check has, too; give it another one with its attribute name"
@@ -109,11 +111,12 @@ def _declaration_problem(checker: Checker) -> str:
     if kind.anomalies is Checker.anomalies and kind.check is Checker.check:
         return "needs a method anomalies(self, history)"
 
-    for name, (types, wanted) in _DECLARATIONS.items():
-        with wrap_user_errors(f"{kind.__name__}.{name}", kind):
-            value = getattr(checker, name)
-        if not isinstance(value, types) or (name == "name" and not value):
-            return f"has {name} = {value!r:.60}, which must be {wanted}"
+    for attribute, (types, wanted) in _DECLARATIONS.items():
+        with wrap_user_errors(f"{kind.__name__}.{attribute}", kind):
+            value = getattr(checker, attribute)
+        is_empty_name = attribute == "name" and value == ""
+        if not isinstance(value, types) or is_empty_name:
+            return f"has {attribute} = {value!r:.60}, which must be {wanted}"
 
     if checker.linearized_model is not None and kind.anomalies is not Checker.anomalies:
         return "has a linearized_model, which would replace its anomalies; use Workload.model"

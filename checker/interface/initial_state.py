@@ -12,6 +12,7 @@ from collections import defaultdict
 from collections.abc import Callable, Iterable, Mapping
 from dataclasses import replace
 from functools import partial
+from typing import Final
 
 from hearsay.base.units import Nanos
 from hearsay.checker.interface.base import Budget, Checker
@@ -19,6 +20,9 @@ from hearsay.checker.interface.model import Inconsistent, Model, State, object_k
 from hearsay.checker.verdicts.verdict import Anomaly, Invalid, Verdict
 from hearsay.histories.history import History, InitialState
 from hearsay.histories.op import FOREVER, Op, ProcessId, replace_fields
+
+ADDED_OP: Final = -1
+"""The original index of an operation that was added to a history only for a check."""
 
 
 def check_from_initial_state(checker: Checker, history: History, budget: Budget) -> Verdict:
@@ -48,9 +52,13 @@ def check_with_initial_calls(history: History, check: Callable[[History], Verdic
     if not history.initial.calls:
         return check(history)
 
-    extended = with_initial_calls(history)
+    extended = prepend_initial_calls(history)
     added_count = len(history.initial.calls)
-    verdict = renumbered(check(extended), lambda index: index - added_count)
+
+    def original(index: int) -> int:
+        return ADDED_OP if index < added_count else index - added_count
+
+    verdict = renumbered(check(extended), original)
     if not isinstance(verdict, Invalid):
         return verdict
 
@@ -68,7 +76,7 @@ def check_with_initial_calls(history: History, check: Callable[[History], Verdic
     return replace(verdict, anomalies=tuple(anomalies))
 
 
-def with_initial_calls(history: History) -> History:
+def prepend_initial_calls(history: History) -> History:
     """Return a history that begins empty, and whose first calls build the initial state.
 
     The indices of all other operations grow by the number of these calls.
@@ -99,24 +107,26 @@ def with_initial_calls(history: History) -> History:
 def renumbered(verdict: Verdict, original: Callable[[int], int]) -> Verdict:
     """Return the verdict on an extended history with the ``original`` indices of its operations.
 
-    An operation that was only added has a negative one, and is left out.
+    An operation for which that is ``ADDED_OP`` is left out.
     """
 
     def reindex(indices: Iterable[int]) -> tuple[int, ...]:
-        return tuple(index for index in map(original, indices) if index >= 0)
+        return tuple(index for index in map(original, indices) if index != ADDED_OP)
 
     def restore(anomaly: Anomaly) -> Anomaly:
         cycle = tuple(
             replace(edge, earlier=original(edge.earlier), later=original(edge.later))
             for edge in anomaly.cycle
         )
-        culprit = -1 if anomaly.culprit is None else original(anomaly.culprit)
+        # In a cycle, every operation begins one edge.
+        has_added_op = any(edge.earlier == ADDED_OP for edge in cycle)
+        culprit = None if anomaly.culprit is None else original(anomaly.culprit)
         return replace(
             anomaly,
             evidence=reindex(anomaly.evidence),
             order=reindex(anomaly.order),
-            culprit=culprit if culprit >= 0 else None,
-            cycle=cycle if all(edge.earlier >= 0 for edge in cycle) else (),
+            culprit=None if culprit == ADDED_OP else culprit,
+            cycle=() if has_added_op else cycle,
         )
 
     if not isinstance(verdict, Invalid):

@@ -39,7 +39,10 @@ class Inconsistent:
 
     reason: str
     answer: str = field(default="", kw_only=True)
-    """The printed answer that ``Model.apply`` gives instead, if that is the whole reason."""
+    """What ``Model.apply`` answered, printed.
+
+    It is "" if the call is impossible for another reason, or if that answer is too long.
+    """
 
 
 @dataclass(frozen=True, slots=True)
@@ -148,9 +151,10 @@ class Model(Generic[State]):
     def observes_only(self, call: Any, outcome: Ok | None) -> bool:  # noqa: ARG002
         """Return whether ``call`` changes no state when it has this outcome, as a read.
 
-        This is optional, and makes the search faster. It is not used for a subclass that changes
-        the behaviour without repeating it. A model that returns a ``Choice`` must not say so of
-        answered calls, because an answer may rule out some of the states.
+        This is optional, and makes the search faster.  If a subclass changes the behaviour, say by
+        overriding ``step``, Hearsay ignores the inherited ``observes_only``; define it again there.
+        A model that returns a ``Choice`` must return false for answered calls, because an answer
+        may rule out some of the states.
         """
         return False
 
@@ -164,11 +168,13 @@ class Model(Generic[State]):
     def state_from(self, value: Any) -> State:
         """Return the state that ``--initial`` means by ``value``, which was read from JSON.
 
-        By default a list becomes a set, list or tuple, and a map a dict, if ``initial`` is one.
-        With ``independent_keys``, and unless ``initial`` is a dict, a map gives a value by key.
+        By default the value is converted to the type of ``initial``: ``[1, 2]`` becomes ``{1, 2}``
+        if that is a set.  With ``independent_keys``, ``{"x": 1}`` means that the key x begins as 1,
+        unless ``initial`` is itself a dict.
         """
         kind: Any = type(self.initial)
-        if self.initial is None or kind is type(value) or {kind, type(value)} == {int, float}:
+        are_both_numbers = {kind, type(value)} == {int, float}
+        if self.initial is None or kind is type(value) or are_both_numbers:
             return cast("State", value)
         if (kind, type(value)) in _CONVERSIONS:
             return cast("State", kind(value))
@@ -244,6 +250,7 @@ class SumModel(Protocol):
 def object_key(call: Call, model: Model[Any] | ValueModel) -> str:
     """Return the name of the object that ``call`` goes to; "" if the model knows only one."""
     key = call.key if model.independent_keys else ""
+    # A user's keys 1 and "1" are two objects, so they need different names.
     return key if isinstance(key, str) else f"{key!r} ({type(key).__name__})"
 
 
@@ -275,17 +282,17 @@ class ElementModel(Protocol):
     """
 
     def offers(self, call: Call, outcome: Ok | None) -> Iterable[Hashable]:
-        """Return a tag for each change that the operation makes, such as ("added", 3).
+        """Return a token for each change that the operation makes, such as ("added", 3).
 
-        Explanations match these tags with those of ``relies_on``, to find which operations depend
+        Explanations match these tokens with those of ``relies_on``, to find which operations depend
         on this one.
         """
         ...
 
     def relies_on(self, call: Call, outcome: Ok | None) -> Iterable[Hashable]:
-        """Return the tags (see ``offers``) of the changes that the operation depends on.
+        """Return the tokens (see ``offers``) of the changes that the operation depends on.
 
         A read that saw 3 depends on ("added", 3). A subset of the history that includes the read
-        must also include all operations that offer this tag.
+        must also include all operations that offer this token.
         """
         ...

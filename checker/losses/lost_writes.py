@@ -51,8 +51,9 @@ from hearsay.histories.text.notation import describe_key, describe_value
 WriteOrder: TypeAlias = Literal["reads", "session", "real time"]
 """What shows that one write to a register is later than another.
 
-A write is always later than what its transaction has read or written before. Some models also
-guarantee that of its whole session, or of all writes that ended before it began.
+"reads": A write is later than what its transaction has read or written before.
+"session": It is also later than what its process did before.
+"real time": As for "reads", and it is also later than all writes that ended before it began.
 """
 
 
@@ -60,7 +61,7 @@ def with_losses(
     verdict: Verdict,
     history: History,
     *,
-    in_real_time: bool = False,
+    forbids_stale_reads: bool = False,
     order: WriteOrder = "reads",
     allows_dirty_reads: bool = False,
     may_add_proof: bool = True,
@@ -71,41 +72,69 @@ def with_losses(
     verdict keeps its anomalies.  It gets the count, and a shorter proof if there is one.
 
     Args:
-        in_real_time: True if the checker demands that every read sees what was acknowledged before
-            it began. It has then found any loss already, under another name. Otherwise reads may be
-            stale, and only a history that says which of them are final can show a loss.
+        forbids_stale_reads: True if the checker demands that every read sees what was acknowledged
+            before it began. It has then found any loss already, under another name. Otherwise only
+            a history that says which reads are final can show a loss.
         order: The order of writes that the checker demands, if it allows stale reads.
         allows_dirty_reads: True if a read may show a write that never commits.
         may_add_proof: False if writes may mean something else here, as in a user's model.
     """
-    if in_real_time and not isinstance(verdict, Invalid):
-        return verdict
-    is_ending_known = marks_final_reads(history)
-    if not is_ending_known and not in_real_time:
+    if forbids_stale_reads:
+        if not isinstance(verdict, Invalid):
+            return verdict
+        order = "real time"
+    elif not marks_final_reads(history):
         return verdict
 
-    key_histories = _key_histories(history, in_sessions=order == "session" and not in_real_time)
-    witnesses = {} if allows_dirty_reads else _witnesses(key_histories.values())
-    losses = _Losses()
-    for key, key_history in key_histories.items():
-        key_history.witnesses = witnesses
-        if not is_ending_known and not key_history.consists_of(Add, Append):
-            continue  # A register's last read in such a file may be just one more stale read.
-        late_reads = (op for op, _ in key_history.reads.values())
-        finals = final_reads(late_reads, history, are_marked=is_ending_known)
-        final_values = [key_history.reads[op.index] for op in finals]
-        losses.check_key(key, key_history, final_values, "real time" if in_real_time else order)
-
+    losses = _find_losses(history, order, allows_dirty_reads=allows_dirty_reads)
     if not isinstance(verdict, Invalid):
         verdict = losses.verdict() or verdict
     elif may_add_proof:
-        verdict = with_short_proof(verdict, history, losses.shown, in_real_time=in_real_time)
+        verdict = with_short_proof(verdict, history, losses.shown, in_real_time=forbids_stale_reads)
     nouns = " and ".join(losses.nouns)
     return with_loss(verdict, losses.acknowledged_lost, losses.acknowledged, nouns)
 
 
-_FinalReads = Sequence[tuple[Op, Value]]
-"""The final reads of one key, each with the value that it returned."""
+def _find_losses(history: History, order: WriteOrder, *, allows_dirty_reads: bool) -> _Losses:
+    witnesses: dict[int, Op] = {}  # All keys share this table.
+    key_histories = _key_histories(history, witnesses, in_sessions=order == "session")
+    if not allows_dirty_reads:
+        witnesses.update(_witnesses(key_histories.values()))
+
+    are_finals_marked = marks_final_reads(history)
+    losses = _Losses()
+    for key, key_history in key_histories.items():
+        if not are_finals_marked and not key_history.is_collection():
+            continue  # A register's last read in such a file may be just one more stale read.
+        late_reads = key_history.late_reads
+        candidates = (seen.op for seen in late_reads.values())
+        finals = final_reads(candidates, history, are_marked=are_finals_marked)
+        losses.check_key(key, key_history, [late_reads[op.index] for op in finals], order)
+    return losses
+
+
+class _Step(Struct, gc=False):
+    """A ``call`` that may have changed a key: ``op`` itself, or one step of that transaction."""
+
+    op: Op
+    call: Call | MicroOp
+
+
+class _Seen(Struct, gc=False):
+    op: Op
+    value: Value
+
+
+class _Overwrite(Struct, gc=False):
+    op: Op
+    written: Value
+
+
+class _Missed(NamedTuple):
+    """A ``write`` that a final ``read`` lacks."""
+
+    write: Op
+    read: Op
 
 
 class _Losses(Struct):
@@ -127,10 +156,10 @@ class _Losses(Struct):
     nouns: dict[str, None] = field(default_factory=dict)
 
     def check_key(
-        self, key: str, key_history: _KeyHistory, final_values: _FinalReads, order: WriteOrder
+        self, key: str, key_history: _KeyHistory, final_values: Sequence[_Seen], order: WriteOrder
     ) -> None:
         """Add the losses of one key, if it is a set, a list, a counter or a register."""
-        if key_history.consists_of(Add, Append):
+        if key_history.is_collection():
             noun = "additions" if key_history.consists_of(Add) else "appends"
             missed = list(key_history.missing_elements(final_values))
         elif key_history.consists_of(Increment):
@@ -144,11 +173,11 @@ class _Losses(Struct):
             return
 
         self.nouns[noun] = None
-        self.acknowledged += sum(isinstance(op.outcome, Ok) for op, _ in key_history.writes)
-        self.acknowledged_lost += sum(isinstance(op.outcome, Ok) for op, _ in missed)
+        self.acknowledged += sum(isinstance(step.op.outcome, Ok) for step in key_history.writes)
+        self.acknowledged_lost += sum(isinstance(write.outcome, Ok) for write, _ in missed)
         self.count += len(missed)
         room = SHOWN_MAX - len(self.shown)
-        self.shown += [key_history.miss(key, write, read) for write, read in missed[:room]]
+        self.shown += [key_history.describe_miss(key, *miss) for miss in missed[:room]]
 
     def verdict(self) -> Invalid | None:
         """Return the verdict on the losses, or else on the disagreements, if there are any."""
@@ -178,27 +207,31 @@ _KnownValues: TypeAlias = dict[tuple[int, str], list[Value]]
 
 
 class _KeyHistory(Struct):
-    """The calls on one key: the steps that may have changed it, and its late reads by index.
+    """The calls on one key.
 
-    ``overwrites`` has, for the identity of a value, the writes whose clients knew of that value.
-    ``answers`` has every value that an acknowledged call saw. ``witnesses`` is the result of
-    ``_witnesses``, which all keys share.
+    Attributes:
+        initial: The value with which it began.
+        witnesses: The result of ``_witnesses``, which all keys share.
+        writes: The steps that may have changed it.
+        late_reads: The reads since ``History.last_reads_from``, by ``Op.index``.
+        overwrites_of: For the ``value_key`` of a value, the writes whose clients knew of it.
+        answers: Every value that an acknowledged call saw.
     """
 
     initial: Value
-    writes: list[tuple[Op, Call | MicroOp]] = field(default_factory=list)
-    reads: dict[int, tuple[Op, Value]] = field(default_factory=dict)
-    overwrites: dict[Hashable, list[tuple[Op, Value]]] = field(default_factory=dict)
-    answers: list[tuple[Op, Value]] = field(default_factory=list)
-    witnesses: dict[int, Op] = field(default_factory=dict)
+    witnesses: Mapping[int, Op]
+    writes: list[_Step] = field(default_factory=list)
+    late_reads: dict[int, _Seen] = field(default_factory=dict)
+    overwrites_of: dict[Hashable, list[_Overwrite]] = field(default_factory=dict)
+    answers: list[_Seen] = field(default_factory=list)
 
     def record_write(self, op: Op, step: Call | MicroOp, known: _KnownValues) -> None:
         """Record a write. If it is to a register, it overwrites all that its client knew there.
 
         For example, a client reads 1 and then writes 2. ``known`` has the 1 for it, so the write is
-        entered in ``overwrites`` under 1, and ``known`` has only the 2 afterwards.
+        entered in ``overwrites_of`` under 1, and ``known`` has only the 2 afterwards.
         """
-        self.writes.append((op, step))
+        self.writes.append(_Step(op, step))
         if type(step) is not Write and type(step) is not CompareAndSet:
             return
 
@@ -207,16 +240,19 @@ class _KeyHistory(Struct):
             older = [step.expected, *older]
         written = written_value(step)
         for value in older:
-            self.overwrites.setdefault(value_key(value), []).append((op, written))
+            self.overwrites_of.setdefault(value_key(value), []).append(_Overwrite(op, written))
         known[op.process, step.key] = [written]
 
     def consists_of(self, *kinds: type) -> bool:
         """Return whether the key was written, and only by steps of these ``kinds``."""
-        return bool(self.writes) and all(isinstance(step, kinds) for _, step in self.writes)
+        return bool(self.writes) and all(isinstance(step.call, kinds) for step in self.writes)
+
+    def is_collection(self) -> bool:
+        return self.consists_of(Add, Append)
 
     def reads_of_unknown_writes(self) -> Iterator[tuple[Op, Op]]:
         """Yield (write, read) for the first answer with a value that only an unknown call wrote."""
-        is_collection = self.consists_of(Add, Append)
+        is_collection = self.is_collection()
         if not is_collection and not self.consists_of(Write, CompareAndSet):
             return
 
@@ -226,132 +262,130 @@ class _KeyHistory(Struct):
         for value in initial_values:
             unread.pop(fast_value_key(value), None)
 
-        for read, value in sorted(self.answers, key=lambda answer: answer[0].completed):
+        for answer in sorted(self.answers, key=lambda answer: answer.op.completed):
             if not unread:
                 return
-            if is_collection and not isinstance(value, tuple):
+            if is_collection and not isinstance(answer.value, tuple):
                 continue  # A text has no elements.
-            shown = identities_of(elements_of(value) if is_collection else (value,))
+            shown = identities_of(elements_of(answer.value) if is_collection else (answer.value,))
             for value_id in unread.keys() & shown:
-                yield unread.pop(value_id), read
+                yield unread.pop(value_id), answer.op
 
     def _values_of_unknown_writes(self) -> dict[Hashable, Op]:
         """Map each value that only one call wrote, and with an unknown outcome, to that call."""
         writers = self._writers()
         values = {}
-        for op, step in self.writes:
-            if isinstance(op.outcome, Ok):
+        for step in self.writes:
+            if isinstance(step.op.outcome, Ok):
                 continue
-            value = written_value(step)
-            if all(writer is op for writer in writers[value_key(value)]):
-                values[fast_value_key(value)] = op
+            value = written_value(step.call)
+            if all(writer is step.op for writer in writers[value_key(value)]):
+                values[fast_value_key(value)] = step.op
         return values
 
-    def missing_elements(self, final_values: _FinalReads) -> Iterator[tuple[Op, Op]]:
-        """Yield (addition, final read) for each confirmed element that such a read lacks."""
+    def missing_elements(self, final_values: Sequence[_Seen]) -> Iterator[_Missed]:
+        """Yield the addition of each confirmed element that a final read lacks."""
         read_sets = [
-            (read, set(map(value_key, elements_of(value))))
-            for read, value in final_values
-            if isinstance(value, tuple | None)  # Appends to a text have no elements.
+            (final.op, set(map(value_key, elements_of(final.value))))
+            for final in final_values
+            if isinstance(final.value, tuple | None)  # Appends to a text have no elements.
         ]
-        for op, step in self.writes:
-            value_id = value_key(written_value(step))
+        for step in self.writes:
+            value_id = value_key(written_value(step.call))
             for read, value_ids in read_sets:
-                if value_id not in value_ids and self._confirmed_before(op, read):
-                    yield op, read
+                if value_id not in value_ids and self._confirmed_before(step.op, read):
+                    yield _Missed(step.op, read)
                     break
 
-    def missing_increments(self, final_values: _FinalReads) -> list[tuple[Op, Op]]:
-        """Return the fewest increments whose loss explains the lowest final read, each with it."""
-        steps = [(op, step.by) for op, step in self.writes if isinstance(step, Increment)]
+    def missing_increments(self, final_values: Sequence[_Seen]) -> list[_Missed]:
+        """Return the fewest increments whose loss explains the lowest final read."""
+        steps = [
+            (step.op, step.call.by) for step in self.writes if isinstance(step.call, Increment)
+        ]
         start = self.initial if isinstance(self.initial, int) else 0
-        worst: list[tuple[Op, Op]] = []
-        for read, value in final_values:
-            if not isinstance(value, int | None):
+        worst: list[_Missed] = []
+        for final in final_values:
+            if not isinstance(final.value, int | None):
                 continue
 
             # The sum is lowest with every decrement, but only those increments that are confirmed.
-            due = [(op, by) for op, by in steps if by > 0 and self._confirmed_before(op, read)]
+            due = [(op, by) for op, by in steps if by > 0 and self._confirmed_before(op, final.op)]
             decrements = sum(by for _, by in steps if by < 0)
             lower_bound = start + sum(by for _, by in due) + decrements
-            missed = _fewest_that_cover(due, deficit=lower_bound - (value or 0))
+            missed = _fewest_that_cover(due, deficit=lower_bound - (final.value or 0))
             if len(missed) > len(worst):
-                worst = [(op, read) for op in missed]
+                worst = [_Missed(op, final.op) for op in missed]
         return worst
 
-    def missing_writes(
-        self, final_values: _FinalReads, order: WriteOrder
-    ) -> Iterator[tuple[Op, Op]]:
-        """Yield (write, final read) for each confirmed write that is newer than such a read."""
+    def missing_writes(self, final_values: Sequence[_Seen], order: WriteOrder) -> Iterator[_Missed]:
+        """Yield each confirmed write that is newer than what a final read returned."""
         writers = self._writers()
-        finals = [
-            _FinalValue(read, writers.get(value_key(value), []), self._overwriters(value, writers))
-            for read, value in final_values
-            if value_key(value) in writers or self._is_initial(value)
-        ]
+        finals = []
+        for final in final_values:
+            sources = writers.get(value_key(final.value), [])
+            if sources or self._is_initial(final.value):
+                finals.append(
+                    _FinalValue(final.op, sources, self._overwriters(final.value, writers))
+                )
 
-        for op, _ in self.writes:
+        for step in self.writes:
             for read, sources, overwriters in finals:
-                if not self._confirmed_before(op, read):
+                if not self._confirmed_before(step.op, read):
                     continue
                 is_newer = (
                     not sources  # The read returned the initial value.
-                    or op.index in overwriters
-                    or (order == "real time" and self._all_confirmed_before(sources, op))
+                    or step.op.index in overwriters
+                    or (order == "real time" and self._all_confirmed_before(sources, step.op))
                 )
                 if is_newer:
-                    yield op, read
+                    yield _Missed(step.op, read)
                     break
 
-    def miss(self, key: str, write: Op, read: Op) -> Miss:
+    def describe_miss(self, key: str, write: Op, read: Op) -> Miss:
         """Return the details of a ``write`` that the final ``read`` lacks."""
-        _, seen = self.reads[read.index]
-        steps = [step for op, step in self.writes if op is write]
+        seen = self.late_reads[read.index].value
+        steps = [step.call for step in self.writes if step.op is write]
         is_element = isinstance(steps[0], Add | Append)
-        sources: list[Op] = []
-        if is_element:
-            shown = set(map(value_key, elements_of(seen)))
-            added = map(written_value, steps)
-            value = next(element for element in added if value_key(element) not in shown)
-        elif isinstance(steps[0], Increment):
-            value = steps[0].by
-        else:
-            value = written_value(steps[-1])
-            sources = self._writers().get(value_key(seen), [])
+        is_register = not is_element and not isinstance(steps[0], Increment)
+        sources = self._writers().get(value_key(seen), []) if is_register else []
 
         name = full_key(write, key)
         return Miss(
-            write=Access(write, name, value, is_write=True, is_element=is_element),
+            write=Access(
+                write, name, _lost_value(steps, seen), is_write=True, is_element=is_element
+            ),
             read=Access(read, name, seen),
             sources=self._with_witnesses(sources[-1:]),
             witness=self.witnesses.get(write.index),
         )
 
-    def divergence(self, key: str, final_values: _FinalReads) -> Iterator[Anomaly]:
+    def divergence(self, key: str, final_values: Sequence[_Seen]) -> Iterator[Anomaly]:
         """Report two final reads that differ, unless a write may still have been on its way."""
         writers = self._writers()
-        written = [(read, value) for read, value in final_values if value_key(value) in writers]
-        for (one, this), (other, that) in combinations(written, 2):
-            these, those = writers[value_key(this)], writers[value_key(that)]
+        written = [final for final in final_values if value_key(final.value) in writers]
+        for first, second in combinations(written, 2):
+            first_writers = writers[value_key(first.value)]
+            second_writers = writers[value_key(second.value)]
             if (
-                not strict_equal(this, that)
-                and self._all_confirmed_before(these, other)
-                and self._all_confirmed_before(those, one)
+                not strict_equal(first.value, second.value)
+                and self._all_confirmed_before(first_writers, second.op)
+                and self._all_confirmed_before(second_writers, first.op)
             ):
+                writes = self._with_witnesses((first_writers[-1], second_writers[-1]))
                 yield anomaly(
                     "lasting-divergence",
                     "Jepsen, final reads",
-                    (*self._with_witnesses((these[-1], those[-1])), one, other),
-                    f"the final reads of {describe_key(key)} disagree: {_describe_reader(one)} read"
-                    f" {describe_value(this)},"
-                    f" and {_describe_reader(other)} read {describe_value(that)}",
-                    given=f"that ops {one.index} and {other.index} are final reads",
+                    (*writes, first.op, second.op),
+                    f"the final reads of {describe_key(key)} disagree: {_describe_read(first)},"
+                    f" and {_describe_read(second)}",
+                    given=f"that ops {first.op.index} and {second.op.index} are final reads",
                 )
                 return
 
     def _confirmed_before(self, write: Op, later: Op) -> bool:
-        proof = self.witnesses.get(write.index, write)
-        return isinstance(proof.outcome, Ok) and precedes(proof, later)
+        # A write without a witness confirms itself, if it was acknowledged.
+        confirmation = self.witnesses.get(write.index, write)
+        return isinstance(confirmation.outcome, Ok) and precedes(confirmation, later)
 
     def _all_confirmed_before(self, writes: Iterable[Op], later: Op) -> bool:
         return all(self._confirmed_before(write, later) for write in writes)
@@ -364,8 +398,8 @@ class _KeyHistory(Struct):
 
     def _writers(self) -> dict[Hashable, list[Op]]:
         writers: dict[Hashable, list[Op]] = {}
-        for op, step in self.writes:
-            writers.setdefault(value_key(written_value(step)), []).append(op)
+        for step in self.writes:
+            writers.setdefault(value_key(written_value(step.call)), []).append(step.op)
         return writers
 
     def _overwriters(self, value: Value, writers: dict[Hashable, list[Op]]) -> set[int]:
@@ -382,42 +416,47 @@ class _KeyHistory(Struct):
                 continue  # A value with several origins does not show which one was overwritten.
 
             done.add(value_id)
-            for op, written in self.overwrites.get(value_id, ()):
-                later.add(op.index)
-                todo.append(written)
+            for overwrite in self.overwrites_of.get(value_id, ()):
+                later.add(overwrite.op.index)
+                todo.append(overwrite.written)
         return later
 
 
 class _KeyHistories(dict[str, _KeyHistory]):
     """A dict that begins the history of a key when it is first asked for."""
 
-    def __init__(self, initial: Mapping[str, Value]) -> None:
+    def __init__(self, initial: Mapping[str, Value], witnesses: Mapping[int, Op]) -> None:
         self._initial = initial
+        self._witnesses = witnesses
 
     def __missing__(self, key: str) -> _KeyHistory:
-        self[key] = _KeyHistory(self._initial.get(key))
+        self[key] = _KeyHistory(self._initial.get(key), self._witnesses)
         return self[key]
 
 
-def _key_histories(history: History, *, in_sessions: bool) -> dict[str, _KeyHistory]:
+def _key_histories(
+    history: History, witnesses: Mapping[int, Op], *, in_sessions: bool
+) -> dict[str, _KeyHistory]:
     """Split ``history`` by key.
 
     A write overwrites what its transaction has seen, or, ``in_sessions``, what its process has.
     """
-    # Without ``calls``, the history's own first operations have built the initial state.
-    by_key = _KeyHistories(history.initial.contents if history.initial.calls else {})
+    # ``prepend_initial_calls`` leaves the contents, but makes the calls the history's first ops.
+    # The keys then begin empty.
+    is_initial_state_given = bool(history.initial.calls)
+    by_key = _KeyHistories(history.initial.contents if is_initial_state_given else {}, witnesses)
     known: _KnownValues = {}
     for op in history.ops:
         if not in_sessions:
             known.clear()
         if op.invoked >= history.last_reads_from:  # No earlier read is final.
             for key, value in values_read(op):
-                by_key[key].reads[op.index] = op, value
+                by_key[key].late_reads[op.index] = _Seen(op, value)
 
         had_no_effect = _had_no_effect(op)
         for step, answer in item_steps(op.call, op.outcome):
             if answer is not None:
-                by_key[step.key].answers.append((op, answer))
+                by_key[step.key].answers.append(_Seen(op, answer))
             if had_no_effect:
                 continue
             if type(step) is not Read:
@@ -447,8 +486,20 @@ def _witnesses(key_histories: Iterable[_KeyHistory]) -> dict[int, Op]:
     return {write.index: read for write, read in pairs}
 
 
-def _describe_reader(read: Op) -> str:
-    return f"process {read.process}" + (f" at {read.node}" if read.node else "")
+def _lost_value(steps: Sequence[Call | MicroOp], seen: Value) -> Value:
+    """Return the element, amount or value that ``seen`` lacks of one op's ``steps`` on a key."""
+    if isinstance(steps[0], Add | Append):
+        shown = set(map(value_key, elements_of(seen)))
+        added = map(written_value, steps)
+        return next(element for element in added if value_key(element) not in shown)
+    if isinstance(steps[0], Increment):
+        return steps[0].by
+    return written_value(steps[-1])
+
+
+def _describe_read(read: _Seen) -> str:
+    where = f" at {read.op.node}" if read.op.node else ""
+    return f"process {read.op.process}{where} read {describe_value(read.value)}"
 
 
 def _had_no_effect(op: Op) -> bool:

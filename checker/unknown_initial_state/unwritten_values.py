@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections import defaultdict
 from collections.abc import Container, Iterable, Iterator, Sequence
 
-from hearsay.checker.by_workload.counter import can_add_up_to
+from hearsay.checker.by_workload.counter import is_impossible_sum
 from hearsay.checker.interface.observations import elements_of
 from hearsay.histories.calls.call import (
     UNREPORTED,
@@ -102,7 +102,7 @@ def _unwritten(
             if isinstance(call, Increment):
                 number -= call.by  # This is what the increment found.
             deltas = [other.by for other in others if isinstance(other, Increment)]
-            return [number] if can_add_up_to(number, deltas) is False else []
+            return [number] if is_impossible_sum(number, deltas) else []
         case Read(), str(text) if Append in kinds:
             found = [_without_pieces(text, map(value_from_key, written))]
         case Read(), (value, int()) if Put in kinds:  # The answer is a value and its version.

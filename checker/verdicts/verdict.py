@@ -14,6 +14,7 @@ from hearsay.checker.verdicts.causes import Cause, by_severity
 from hearsay.checker.verdicts.log_diff import LogDiff
 from hearsay.checker.verdicts.severity import Severity
 from hearsay.histories.cluster.trace import NodeEvent
+from hearsay.histories.op import Op
 from hearsay.histories.text.formatting import format_count_phrase
 
 
@@ -306,6 +307,11 @@ def with_loss(verdict: Verdict, lost: int, acknowledged: int, what: str) -> Verd
     if not lost or not isinstance(verdict, Invalid):
         return verdict
     return replace(verdict, loss=f"{lost:,} of {acknowledged:,} acknowledged {what} lost")
+
+
+def with_more_evidence(anomaly: Anomaly, ops: Sequence[Op]) -> Anomaly:
+    """Return ``anomaly`` with ``ops`` added to its evidence."""
+    return replace(anomaly, ops=ops)
 
 
 def with_left_out(verdict: Verdict, left_out: tuple[tuple[str, int], ...]) -> Verdict:

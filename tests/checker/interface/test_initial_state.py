@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from hearsay.checker.interface.initial_state import check_with_initial_calls, with_initial_calls
+from hearsay.checker.interface.initial_state import check_with_initial_calls, prepend_initial_calls
 from hearsay.checker.verdicts.verdict import Anomaly, Dependency, Invalid
 from hearsay.histories.history import History
 from hearsay.histories.initial_state import with_initial_state
@@ -28,10 +28,10 @@ def cycle(one: int, other: int) -> tuple[Dependency, ...]:
 def test_the_added_calls_end_before_all_others_begin(
     start: int, times: list[tuple[int, int]]
 ) -> None:
-    extended = with_initial_calls(begun(start))
+    extended = prepend_initial_calls(begun(start))
     assert [(op.invoked, op.completed) for op in extended.ops] == [(0, 0), *times]
     assert [(op.index, op.process) for op in extended.ops] == [(0, 2), (1, 0), (2, 1)]
-    assert with_initial_calls(extended) == extended
+    assert prepend_initial_calls(extended) == extended
 
 
 @pytest.mark.parametrize(
