@@ -63,7 +63,7 @@ class SimulatedPolling:
         """Go on polling after the run while answers look wrong, as a live run does."""
         scheduler = self._cluster.scheduler
         deadline = scheduler.now + FINAL_POLLING_MAX_NS
-        while self._suspected and scheduler.now < deadline:
+        while self._suspected.exist() and scheduler.now < deadline:
             scheduler.run_for(max(INTERVALS_MS) * MS)
 
     def _follow(self, cluster: SimulatedCluster, name: NodeId) -> Iterator[int]:

@@ -25,7 +25,7 @@ from hearsay.histories.cluster.trace import NodeEvent
 from hearsay.histories.text.formatting import format_count_phrase
 
 EVENTS_PER_DEADLINE_CHECK: Final = 4_096
-"""A check of traces looks at its deadline once in this many events."""
+"""A check of traces looks at its deadline once in this many events; a guess."""
 
 _ATOMIC_ADVICE: Final = (
     ". If the node reads its digest and its index at one instant, return Status(..., atomic=True),"

@@ -84,9 +84,9 @@ class Ledger:
         self.first_of_term: dict[int, KnownEntry] = {}
         self.commands: dict[int | str | None, str] = {}
         self._committed: dict[int, KnownEntry] = {}
-        self._by_commit_term: dict[int, KnownEntry] = {}
+        self._last_committed_by_term: dict[int, KnownEntry] = {}
         """For each term, the last entry that is known to have been committed by then."""
-        self._by_entry_term: dict[int, KnownEntry] = {}
+        self._last_committed_created_in: dict[int, KnownEntry] = {}
         """For each term, the last of its entries that was committed, in that term or a later."""
         self._leader_logs: list[_LeaderLog] = []
         self._applied: dict[int, KnownEntry] = {}
@@ -109,14 +109,17 @@ class Ledger:
     def record_commit(self, entry: KnownEntry, by_term: int | None = None) -> None:
         """Record that ``entry`` is committed: in ``by_term`` or earlier, if that is known."""
         if by_term is not None:
-            _keep_last(self._by_commit_term, by_term, entry)
+            _keep_last(self._last_committed_by_term, by_term, entry)
         if entry.term is not None:
-            _keep_last(self._by_entry_term, entry.term, entry)
+            _keep_last(self._last_committed_created_in, entry.term, entry)
         elif entry.digest is None:
             return  # An index alone cannot contradict another commit.
 
-        self.mark_exercised(Invariant.COMMITTED_AGREE, self._committed.get(entry.index), entry)
-        if other := _merge_or_conflict(self._committed, entry):
+        self.mark_exercised_if_two_nodes(
+            Invariant.COMMITTED_AGREE, self._committed.get(entry.index), entry
+        )
+        other = _add_unless_conflicting(self._committed, entry)
+        if other is not None:
             self.report_logs(
                 Invariant.COMMITTED_AGREE,
                 f"{describe_nodes(other.witness, entry.witness)} committed"
@@ -137,7 +140,8 @@ class Ledger:
         witness = entry.witness
         if entry.index in self._applied and (entry.term, entry.digest) != (None, None):
             self.violations.checked.add(Invariant.STATE_MACHINE_SAFETY)
-        if other := _merge_or_conflict(self._applied, entry):
+        other = _add_unless_conflicting(self._applied, entry)
+        if other is not None:
             self.report_logs(
                 Invariant.STATE_MACHINE_SAFETY,
                 f"{describe_nodes(other.witness, witness)} applied"
@@ -148,8 +152,9 @@ class Ledger:
         if result is None:
             return
 
-        # Nodes that applied another entry than the first must still agree on its result.
-        key = (entry.index, entry.term, entry.digest) if other else (entry.index,)
+        # Usually all nodes applied the same entry, so results are compared by index.  If this node
+        # applied another one, compare it only with the nodes that applied that one, too.
+        key = (entry.index,) if other is None else (entry.index, entry.term, entry.digest)
         if key in self._results:
             self.violations.checked.add(Invariant.DETERMINISM)
         known, first = self._results.setdefault(key, (result, witness))
@@ -183,41 +188,51 @@ class Ledger:
         later leaders lack it, too. That requires ``knows_all_terms``: every term with a leader.
         """
         logs = sorted((*self._leader_logs, *self._inferred_leader_logs()), key=lambda log: log.term)
-        terms = self.leaders.keys() | self.first_of_term.keys()
-        by_entry_term = self._by_entry_term if knows_all_terms else {}
-        if logs and _last_before(self._by_commit_term | by_entry_term, logs[-1].term):
+        committed = self._last_committed_by_term
+        if knows_all_terms:
+            committed = committed | self._last_committed_created_in
+        if logs and _last_before(committed, logs[-1].term):
             self.violations.checked.add(Invariant.LEADER_COMPLETENESS)
 
         for log in logs:
-            # Try the entries that are known to have been committed before this term, and then those
-            # of which we know only that they were created before it, and committed at some time.
-            entry = _last_before(self._by_commit_term, log.term)
-            if entry and self._lacks(log, entry):
-                self._report_gap(log, entry)
-                continue
+            missing = self._missing_earlier_commit(log)
+            if missing is None and knows_all_terms:
+                missing = self._missing_undated_commit(log, logs)
+            if missing is not None:
+                self._report_gap(log, missing)
 
-            entry = _last_before(by_entry_term, log.term)
-            if not entry or not self._lacks(log, entry):
-                continue
-            if not self._may_be_committed_from(log.term, entry, logs, terms):
-                self._report_gap(log, entry)
+    def _missing_earlier_commit(self, log: _LeaderLog) -> KnownEntry | None:
+        """Return an entry that ``log`` lacks, and that was committed in an earlier term."""
+        entry = _last_before(self._last_committed_by_term, log.term)
+        return entry if entry is not None and self._lacks(log, entry) else None
 
-    def _may_be_committed_from(
-        self, term: int, entry: KnownEntry, logs: Sequence[_LeaderLog], all_terms: Iterable[int]
+    def _missing_undated_commit(
+        self, log: _LeaderLog, all_logs: Sequence[_LeaderLog]
+    ) -> KnownEntry | None:
+        """Return an entry that ``log`` lacks, and that no leader since can have committed."""
+        entry = _last_before(self._last_committed_created_in, log.term)
+        if entry is None or not self._lacks(log, entry):
+            return None
+        return None if self._this_or_later_leader_may_hold(log.term, entry, all_logs) else entry
+
+    def _this_or_later_leader_may_hold(
+        self, term: int, entry: KnownEntry, logs: Sequence[_LeaderLog]
     ) -> bool:
         """Return whether the leader of ``term``, or of a later one, may have had ``entry``."""
-        # A new primary of MongoDB may still fetch the entry, and then commit it.
+        # A new primary of MongoDB may still fetch the entry, and then commit it.  A log of which we
+        # know only the length does not show that, so it is left out.
         own_logs = (log for log in logs if log.term == term and log.last.term)
-        if not all(self._lacks(log, entry) for log in own_logs):
+        if any(not self._lacks(log, entry) for log in own_logs):
             return True
 
-        lacking = {log.term for log in logs if log.term > term and self._lacks(log, entry)}
-        return any(later > term and later not in lacking for later in all_terms)
+        later_terms = {later for later in (*self.leaders, *self.first_of_term) if later > term}
+        lacking_terms = {log.term for log in logs if log.term > term and self._lacks(log, entry)}
+        return bool(later_terms - lacking_terms)
 
-    def mark_exercised(
+    def mark_exercised_if_two_nodes(
         self, invariant: Invariant, known: KnownEntry | None, entry: KnownEntry
     ) -> None:
-        """Count ``invariant`` as exercised, unless one node has only shown its entry again."""
+        """Count ``invariant`` as exercised if another node has shown the ``known`` entry."""
         if known is not None and known.witness.node != entry.witness.node:
             self.violations.checked.add(invariant)
 
@@ -340,17 +355,19 @@ def _differ(one: object, other: object) -> bool:
     return one is not None and other is not None and one != other
 
 
-def _merge_or_conflict(known: dict[int, KnownEntry], entry: KnownEntry) -> KnownEntry | None:
-    """Return what ``known`` has at the entry's index, if that differs; else add to it."""
+def _add_unless_conflicting(known: dict[int, KnownEntry], entry: KnownEntry) -> KnownEntry | None:
+    """Add what ``entry`` shows to ``known``, or else return the entry that contradicts it."""
     first = known.setdefault(entry.index, entry)
     if first.contradicts(entry):
         # A proof must cite the witness that really gave the field which differs.
         return next((part for part in first.parts if part.contradicts(entry)), first)
 
     if first.digest is None and entry.digest is not None:
+        # The new witness adds the digest, and perhaps the term as well.
         term = first.term if entry.term is None else entry.term
         known[entry.index] = replace(entry, term=term, parts=(entry, first))
     elif first.term is None and entry.term is not None:
+        # The new witness adds only the term.
         known[entry.index] = replace(entry, digest=first.digest, parts=(entry, first))
     return None
 

@@ -58,7 +58,7 @@ def check_entry(ledger: Ledger, entry: KnownEntry, before: KnownEntry | None) ->
     position = (entry.index, entry.term)
     if entry.digest is not None:
         other = ledger.entries.setdefault(position, entry)
-        ledger.mark_exercised(Invariant.LOG_MATCHING, other, entry)
+        ledger.mark_exercised_if_two_nodes(Invariant.LOG_MATCHING, other, entry)
         if other.contradicts(entry):
             ledger.report_logs(
                 Invariant.LOG_MATCHING,
@@ -70,7 +70,7 @@ def check_entry(ledger: Ledger, entry: KnownEntry, before: KnownEntry | None) ->
 
     if before is not None and before.term is not None:
         other_before, other = ledger.predecessors.setdefault(position, (before, entry))
-        ledger.mark_exercised(Invariant.LOG_MATCHING, other, entry)
+        ledger.mark_exercised_if_two_nodes(Invariant.LOG_MATCHING, other, entry)
         if other_before.term != before.term:
             ledger.report_logs(
                 Invariant.LOG_MATCHING,

@@ -75,16 +75,15 @@ def check_read(
 
 def check_recovered_log(
     violations: Violations, durable: KnownEntry, last: KnownEntry, logs: LogDiff | None = None
-) -> bool:
+) -> None:
     """Check that a log which ends with ``last`` after a restart can still contain ``durable``."""
     violations.checked.add(Invariant.RECOVERY)
     if not last.ends_before(durable):
-        return True
+        return
     boot = last.witness
     log = f"a log that ends at {last}" if last.index else "an empty log, as if it were new"
     message = f"{boot.node} restarted with {log}, although it had reported {durable} as durable"
     violations.report(Invariant.RECOVERY, message, durable.witness, boot, blamed=boot, logs=logs)
-    return False
 
 
 def report_not_durable(violations: Violations, told: KnownEntry, persisted: Witness | None) -> None:

@@ -23,7 +23,7 @@ from hearsay.histories.cluster.trace import (
 from hearsay.histories.text.formatting import natural_key
 
 POINTS_MAX: Final = 4_000
-"""By default, a longer time series is thinned out to this many points."""
+"""By default, a longer time series is thinned out to this many points; a guess."""
 
 FOLLOWER: Final = "follower"
 

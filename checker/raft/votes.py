@@ -2,9 +2,12 @@
 
 from __future__ import annotations
 
-from typing import NamedTuple
+from typing import Final, NamedTuple, TypeGuard
 
 from hearsay.checker.raft.violations import Invariant, Violations, Witness
+
+NOBODY: Final = ""
+"""The vote of a node that has not voted in its term."""
 
 
 class _Term(NamedTuple):
@@ -24,7 +27,7 @@ class VoteMonitor:
     sent a vote, that vote does not count: the next incarnation may vote for another candidate.
     Until then we call the vote *volatile*, and afterwards *binding*.  The same holds for terms.
 
-    A ``vote`` is "" for nobody.  A ``term`` or ``vote`` that the trace does not give is ``None``.
+    A ``term`` or ``vote`` that the trace does not give is ``None``, which differs from ``NOBODY``.
     """
 
     def __init__(self, node: str, violations: Violations, *, is_complete: bool) -> None:
@@ -33,9 +36,9 @@ class VoteMonitor:
         self._is_complete = is_complete
         self._current = self._durable = self._announced = _Term()
         """The term in its memory, the one on its disk, and the highest that it told others."""
-        self._records_terms = self._records_votes = is_complete
+        self._traces_term_writes = self._traces_vote_writes = is_complete
         """Whether the node is known to record its writes of each."""
-        self._knows_term = self._knows_vote = False
+        self._disk_term_is_known = self._disk_vote_is_known = False
         """Whether the trace has shown what this incarnation has on its disk."""
         self._votes: dict[int, _Vote] = {}
         """Its vote in each term. This and the next three are indexed by term."""
@@ -61,27 +64,37 @@ class VoteMonitor:
             self._binding_votes.clear()
         elif term is not None:
             self._check_recovered(term, vote, boot)
-        if vote is not None:  # Only the vote that it has now can still be lost.
+        if vote is not None:
+            # The restart has shown the vote on the disk.  Later restarts are compared with that
+            # vote alone, which ``_make_durable`` enters below.
             self._binding_votes.clear()
 
-        # A volatile vote is forgotten, unless the node restarts with that very vote.
-        while self._volatile_vote_terms:
-            lost = self._volatile_vote_terms.pop()
-            if (lost, self._votes[lost].candidate) != (term, vote):
-                del self._votes[lost]
+        self._forget_volatile_votes(term, vote)
         if not has_disk and not self._is_complete:
-            # A removed node campaigns in vain, in terms that its cluster may reach only later.
-            self._votes = {
-                vote_term: cast_vote
-                for vote_term, cast_vote in self._votes.items()
-                if cast_vote.candidate != self._node
-            }
+            self._forget_own_candidacies()
 
-        self._knows_term = self._knows_vote = False
+        self._disk_term_is_known = self._disk_vote_is_known = False
         # If the trace does not give the term, the node has at least the one that it must remember.
         self._current = self._binding_term if term is None else _Term(term, boot)
         if term is not None:
             self._make_durable(term, vote, boot)
+
+    def _forget_volatile_votes(self, term: int | None, vote: str | None) -> None:
+        """Forget each volatile vote, unless the node has restarted with that very vote."""
+        while self._volatile_vote_terms:
+            vote_term = self._volatile_vote_terms.pop()
+            if (vote_term, self._votes[vote_term].candidate) != (term, vote):
+                del self._votes[vote_term]
+
+    def _forget_own_candidacies(self) -> None:
+        """Forget the votes that the node cast for itself.
+
+        A removed node may campaign in vain up to term 9, while its cluster stays in term 3.  If it
+        rejoins with an empty disk, it may rightly vote for another node in term 4.
+        """
+        self._votes = {
+            term: vote for term, vote in self._votes.items() if vote.candidate != self._node
+        }
 
     def record_term(self, term: int, witness: Witness) -> None:
         """Record that the node acts in ``term``; report a violation if its term went back."""
@@ -111,25 +124,25 @@ class VoteMonitor:
         """Check that a write to the disk loses no term or vote, and invents no vote."""
         if term is None:
             if vote is not None:
-                self._knows_vote = False  # The vote may be for this term or the next.
+                self._disk_vote_is_known = False  # The vote may be for this term or the next.
             return
 
         if term < self._durable.number:
             problem = f"persisted term {term} after term {self._durable.number}"
             self._report(Invariant.TERMS, problem, self._durable.witness, witness)
-        elif vote == "" and term in self._durable_votes and term in self._binding_votes:
-            del self._binding_votes[term]
+        elif vote == NOBODY and term in self._durable_votes and term in self._binding_votes:
+            del self._binding_votes[term]  # Do not report it again at the next restart.
             problem = (
                 f"deleted its vote for {self._durable_votes[term]} in term {term} from its disk"
             )
             self._report(Invariant.ONE_VOTE, problem, self._durable.witness, witness)
-        elif self._is_complete and vote and term not in self._votes:
+        elif self._is_complete and _names_a_candidate(vote) and term not in self._votes:
             problem = f"persisted a vote for {vote} in term {term}, but had not voted in it"
             self._report(Invariant.DURABLE_FIRST, problem, self._durable.witness, witness)
 
-        self._records_terms = True
+        self._traces_term_writes = True
         if vote is not None:
-            self._records_votes = True
+            self._traces_vote_writes = True
         self._raise_term(term, witness)
         self._make_durable(term, vote, witness)
 
@@ -137,7 +150,7 @@ class VoteMonitor:
         self.record_binding_term(term, witness)
         self._record_binding_vote(term, candidate, witness)
         # A later term on the disk rules out a second vote, too; batched writes rely on that.
-        if self._records_votes and self._knows_vote and self._durable.number <= term:
+        if self._traces_vote_writes and self._disk_vote_is_known and self._durable.number <= term:
             self._violations.checked.add(Invariant.DURABLE_FIRST)
             if self._durable_votes.get(term) != candidate:
                 problem = (
@@ -148,7 +161,11 @@ class VoteMonitor:
     def record_sent_term(self, term: int, witness: Witness) -> None:
         """Check that the node persisted ``term`` before sending a message with that term."""
         self.record_binding_term(term, witness)
-        if self._records_terms and self._knows_term and term > (durable := self._durable.number):
+        if (
+            self._traces_term_writes
+            and self._disk_term_is_known
+            and term > (durable := self._durable.number)
+        ):
             problem = f"announced term {term} to others while only term {durable} was durable"
             self._report(Invariant.DURABLE_FIRST, problem, self._durable.witness, witness)
 
@@ -192,7 +209,7 @@ class VoteMonitor:
         if term > self.term:
             problem = f"{restarted}, beyond the last term {self.term} it had entered"
             self._report(Invariant.RECOVERY, problem, self._current.witness, boot)
-        elif vote and vote != chosen:
+        elif _names_a_candidate(vote) and vote != chosen:
             problem = f"{restarted} with a vote for {vote}, but it had voted for {chosen}"
             self._report(Invariant.RECOVERY, problem, self._current.witness, boot)
 
@@ -201,10 +218,10 @@ class VoteMonitor:
             self._current = _Term(term, witness)
 
     def _make_durable(self, term: int, vote: str | None, witness: Witness) -> None:
-        self._durable, self._knows_term = _Term(term, witness), True
+        self._durable, self._disk_term_is_known = _Term(term, witness), True
         if vote is not None:
-            self._knows_vote = True
-        if vote:
+            self._disk_vote_is_known = True
+        if _names_a_candidate(vote):
             self._record_binding_vote(term, vote, witness)
             self._durable_votes[term] = vote
 
@@ -225,3 +242,7 @@ class VoteMonitor:
         self, invariant: Invariant, problem: str, earlier: Witness | None, witness: Witness
     ) -> None:
         self._violations.report(invariant, f"{self._node} {problem}", earlier, witness)
+
+
+def _names_a_candidate(vote: str | None) -> TypeGuard[str]:
+    return vote is not None and vote != NOBODY

@@ -218,7 +218,7 @@ class Poller:
         """
         await self.catch_up()
         expired = loop_deadline(FINAL_POLLING_MAX_NS / SECOND)
-        while may_wait and self._suspects and not expired():
+        while may_wait and self._suspects.exist() and not expired():
             await pause(INTERVAL_NS / SECOND)
         self._blame_method_for_common_disorder()
 

@@ -13,7 +13,7 @@ from __future__ import annotations
 
 from bisect import bisect_left, insort
 from dataclasses import dataclass
-from typing import Final
+from typing import Final, NamedTuple
 
 from hearsay.checker.raft.complete_traces.leader_completeness import (
     LeaderCompleteness,
@@ -42,11 +42,15 @@ BEFORE_ALL_TERMS: Final = -1
 """A term below all real ones: the term in which the empty log counts as committed."""
 
 
-@dataclass(frozen=True, slots=True)
-class TraceGaps:
-    """The gaps in the traces: ``untraced`` has the members whose trace is missing or incomplete."""
+class _CommitGroup(NamedTuple):
+    """What decides which nodes must have had a committed entry on disk.
 
-    untraced: frozenset[str]
+    ``on_own_disk`` is true if the leader's own disk held the entry when it committed it.
+    """
+
+    on_own_disk: bool
+    term: int
+    voters: tuple[str, ...]
 
 
 @dataclass(frozen=True, slots=True)
@@ -71,28 +75,25 @@ class ClusterMonitor:
         self._violations = violations
         self._entries: dict[tuple[int, int], Prefix] = {}
         """The first log that was seen to end at each (index, term)."""
-        self._commits = LeaderCompleteness(self.root)
-        """Checks that new leaders have what was committed; ``_acknowledged`` does the same for what
-        was acknowledged to clients."""
+        self._completeness_of_commits = LeaderCompleteness(self.root)
+        """Checks that new leaders have what was committed."""
+        self._completeness_of_answers = LeaderCompleteness(self.root)
+        """Checks that new leaders have what was acknowledged to clients."""
         self.memberships = ReportedMemberships(violations)
         self._elections: dict[int, list[Election]] = {}
         self._votes: dict[int, dict[str, set[str]]] = {}
         """For each term and candidate, the nodes that sent it their vote."""
-        # The prefixes that leaders committed, indexed by whether the leader's own disk held the
-        # entry at that time, and then by (term, voters in force).
-        self._leader_commits: dict[bool, dict[tuple[int, tuple[str, ...]], list[TermPrefix]]] = {
-            False: {},
-            True: {},
-        }
+        self._leader_commits: dict[_CommitGroup, list[TermPrefix]] = {}
+        """The longest logs that leaders committed: whoever holds one holds the shorter ones."""
         self._ahead_of_own_disk: set[TraceRef] = set()
         """The commits of entries that the leader's own disk did not hold yet."""
         self._durable: dict[int, dict[str, list[TermPrefix]]] = {}
         """For each term and node, the logs that the node had on disk in that term."""
         self._durable_terms: list[int] = []
-        self._acknowledged = LeaderCompleteness(self.root)
-        self._follower_commits: dict[Prefix, TraceRef] = {}
-        self._answered: dict[Prefix, TraceRef] = {}
-        """These two have the entries that a node took for committed before we saw their commit."""
+        self._unconfirmed_commits: dict[Prefix, TraceRef] = {}
+        """The entries that a follower took for committed before we saw a leader commit them."""
+        self._unconfirmed_answers: dict[Prefix, TraceRef] = {}
+        """The entries that were acknowledged to a client before we saw a leader commit them."""
         self._requests: dict[tuple[str, int], tuple[Prefix, TraceRef]] = {}
         """For each (client, sequence number), the entry as which it was first acknowledged."""
         self._terms: dict[int, TraceRef] = {}
@@ -129,8 +130,8 @@ class ClusterMonitor:
         self._elections.setdefault(term, []).append(Election(voters, ref))
         self.ledger.record_leader(term, ref)
         if log is not None:
-            self._report_lost_commit(self._commits.record_election(term, log, ref))
-            self._report_lost_answer(self._acknowledged.record_election(term, log, ref))
+            self._report_lost_commit(self._completeness_of_commits.record_election(term, log, ref))
+            self._report_lost_answer(self._completeness_of_answers.record_election(term, log, ref))
 
     def record_append(
         self, log: Prefix, event: Appended, ref: TraceRef, *, is_leader: bool
@@ -220,15 +221,15 @@ class ClusterMonitor:
 
         if not own_disk:
             self._ahead_of_own_disk.add(ref)
-        commits = self._leader_commits[own_disk].setdefault((term, voters), [])
+        commits = self._leader_commits.setdefault(_CommitGroup(own_disk, term, voters), [])
         add_longest(commits, TermPrefix(term, log, ref))
-        self._report_lost_commit(self._commits.record_required(term, log, ref))
+        self._report_lost_commit(self._completeness_of_commits.record_required(term, log, ref))
 
     def record_follower_commit(self, log: Prefix, ref: TraceRef) -> None:
         """Record that a node was told by others that all of ``log`` is committed."""
         self._check_commit_agreement(log, ref)
         if log.commit_term is None:
-            self._follower_commits.setdefault(log, ref)
+            self._unconfirmed_commits.setdefault(log, ref)
 
     def record_truncation(self, dropped: Prefix, last_term: int, ref: TraceRef) -> None:
         """Record that a node truncated its log, and check that it dropped no committed entry.
@@ -262,32 +263,33 @@ class ClusterMonitor:
                 ref,
             )
         if log.commit_term is None:
-            self._answered.setdefault(log, ref)
-        self._report_lost_answer(self._acknowledged.record_required(term, log, ref))
+            self._unconfirmed_answers.setdefault(log, ref)
+        self._report_lost_answer(self._completeness_of_answers.record_required(term, log, ref))
 
-    def finish(self, gaps: TraceGaps, violations: Violations) -> None:
-        """Run the checks that need all events, such as vote counts."""
-        for by_term in self._leader_commits.values():
-            for (_, voters), records in by_term.items():
-                for record in records:
-                    self._check_quorum(record, voters, gaps, violations)
+    def finish(self, untraced: frozenset[str], violations: Violations) -> None:
+        """Run the checks that need all events, such as vote counts.
+
+        ``untraced`` has the members whose trace is missing or incomplete.  The checks report to
+        ``violations``, a copy of ours, so that they can be repeated while events still arrive.
+        """
+        for group in sorted(self._leader_commits, key=lambda group: group.on_own_disk):
+            for commit in self._leader_commits[group]:
+                self._check_quorum(commit, group.voters, untraced, violations)
         for term in sorted(self._elections):
             for election in self._elections[term]:
                 votes = self._votes.get(term, {}).get(election.ref.node, set())
                 # A node without a complete trace is assumed to have voted for the leader.
-                check_election(
-                    violations, term, election.voters, votes | gaps.untraced, election.ref
-                )
+                check_election(violations, term, election.voters, votes | untraced, election.ref)
         self.memberships.finish(violations)
 
-        if gaps.untraced:
+        if untraced:
             return  # A commit may come from a leader without a complete trace.
         self._check_origins(violations)
         self._check_committed_by_leaders(violations)
 
     def _check_committed_by_leaders(self, violations: Violations) -> None:
         """Check that some leader committed each entry that a node took for committed."""
-        for prefix, ref in self._follower_commits.items():
+        for prefix, ref in self._unconfirmed_commits.items():
             if prefix.commit_term is None:
                 violations.report(
                     Invariant.COMMIT_RULE,
@@ -297,7 +299,7 @@ class ClusterMonitor:
                     ref,
                     blamed=ref,
                 )
-        for prefix, ref in self._answered.items():
+        for prefix, ref in self._unconfirmed_answers.items():
             if prefix.commit_term is None:
                 violations.report(
                     Invariant.ACKNOWLEDGED_KEPT,
@@ -311,9 +313,7 @@ class ClusterMonitor:
     def unexercised(self) -> dict[Invariant, str]:
         """Return the invariants that apply only to events which never came, with those events."""
         needs: dict[Invariant, str] = {}
-        first_entry = prefix_at(self.committed, min(1, self.committed.index))
-        first_commit_term = first_entry.commit_term
-        if first_commit_term is None or all(term <= first_commit_term for term in self.leaders):
+        if not self._has_election_after_commit():
             kept = (Invariant.LEADER_COMPLETENESS, Invariant.COMMITTED_KEPT)
             needs |= dict.fromkeys(kept, "an election after a commit")
         if not self._requests:
@@ -324,6 +324,12 @@ class ClusterMonitor:
         if not self.memberships.has_changes:
             needs[Invariant.MEMBERSHIP] = "a change of membership"
         return needs
+
+    def _has_election_after_commit(self) -> bool:
+        # If no entry is committed, the empty log stands in, whose commit precedes every election.
+        first_entry = prefix_at(self.committed, 1) if self.committed.index else self.root
+        commit_term = first_entry.commit_term
+        return commit_term is not None and any(term > commit_term for term in self.leaders)
 
     def _check_origins(self, violations: Violations) -> None:
         """Check that no term or entry came from nowhere.
@@ -385,7 +391,7 @@ class ClusterMonitor:
         self,
         commit: TermPrefix,
         members: tuple[str, ...],
-        gaps: TraceGaps,
+        untraced: frozenset[str],
         violations: Violations,
     ) -> None:
         """Check that a majority of ``members`` had an entry on disk when the leader committed it.
@@ -397,11 +403,12 @@ class ClusterMonitor:
         """
         leader = commit.ref.node
         # A member without a complete trace is assumed to have had the entry.
-        untraced = sum(member in gaps.untraced and member != leader for member in members)
-        needed = len(members) // 2 + 1 - untraced
+        untraced_count = sum(member in untraced and member != leader for member in members)
+        needed = len(members) // 2 + 1 - untraced_count
         if len(self._holders(commit, members)) >= needed:
             return
 
+        # Go back to the first of the commits in a row that lacked a majority.
         while earlier := self._previous_commit(commit):
             if len(self._holders(earlier, members)) >= needed:
                 break
@@ -428,23 +435,26 @@ class ClusterMonitor:
         # (PROTOCOL D4).
         others = [member for member in members if member not in (leader, *holders)]
         others_had_entry = any(
-            self.was_durable(member, term=0, last_index=entry.index, last_term=entry.term)
+            self.was_durable(member, BEFORE_ALL_TERMS, last_index=entry.index, last_term=entry.term)
             for member in others
         )
-        when = f" in term {commit.term}" if others_had_entry else ""
+        in_term_phrase = f" in term {commit.term}" if others_had_entry else ""
         non_members = [
             node
             for node in sorted(self._durable.get(commit.term, ()))
             if node not in members and self._holds_durably(node, commit)
         ]
-        more = f"; {', '.join(non_members)} had it, too, but did not belong to the cluster"
+        non_members_phrase = ""
+        if non_members:
+            names = ", ".join(non_members)
+            non_members_phrase = f"; {names} had it, too, but did not belong to the cluster"
 
         violations.report(
             Invariant.COMMIT_RULE,
             f"{leader}, the leader of term {commit.term}, committed entry {commit.prefix.index}"
-            f" when only {len(holders)} of {len(members)} nodes had it on disk{when}"
+            f" when only {len(holders)} of {len(members)} nodes had it on disk{in_term_phrase}"
             f" ({', '.join(holders) or 'none'}), but {len(members) // 2 + 1} were needed"
-            f"{more if non_members else ''}",
+            f"{non_members_phrase}",
             commit.prefix.seen,
             commit.ref,
             blamed=commit.ref,

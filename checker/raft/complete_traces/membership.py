@@ -6,9 +6,26 @@ in a node's trace.
 
 from __future__ import annotations
 
+from typing import NamedTuple
+
 from hearsay.checker.raft.prefix import Prefix, has_prefix
 from hearsay.checker.raft.violations import Invariant, TraceRef, Violations
 from hearsay.histories.cluster.trace import MembershipChanged
+
+
+class _Change(NamedTuple):
+    """The ``voters`` after a membership change, and the first event that reported them."""
+
+    voters: tuple[str, ...]
+    ref: TraceRef
+
+
+class _VotersUsed(NamedTuple):
+    """The ``voters`` that a node went by in the event ``ref``, when it had this ``log``."""
+
+    log: Prefix
+    voters: tuple[str, ...]
+    ref: TraceRef
 
 
 class ReportedMemberships:
@@ -16,11 +33,11 @@ class ReportedMemberships:
 
     def __init__(self, violations: Violations) -> None:
         self._violations = violations
-        self._changes: dict[Prefix, tuple[tuple[str, ...], TraceRef]] = {}
+        self._changes: dict[Prefix, _Change] = {}
         """For each entry that changes the membership, the voters that were first reported."""
         self._initial: dict[str, tuple[str, ...]] = {}
-        self._voters_used: dict[tuple[str, int], tuple[Prefix, tuple[str, ...], TraceRef]] = {}
-        """The arguments of the last ``record_voters`` for each (node, line)."""
+        self._voters_used: dict[tuple[str, int], _VotersUsed] = {}
+        """For each (node, line of its trace), the last use of the voters that it adopted there."""
 
     @property
     def has_changes(self) -> bool:
@@ -28,7 +45,7 @@ class ReportedMemberships:
 
     def record_change(self, entry: Prefix, voters: tuple[str, ...], ref: TraceRef) -> None:
         """Record that, according to one node, ``entry`` changes the membership to ``voters``."""
-        known, first = self._changes.setdefault(entry, (voters, ref))
+        known, first = self._changes.setdefault(entry, _Change(voters, ref))
         if known != voters:
             how = "lists them in another order:" if set(known) == set(voters) else "says"
             self._violations.report(
@@ -43,13 +60,15 @@ class ReportedMemberships:
         """Record the initial voters of ``node``, used while its log has no membership change."""
         self._initial.setdefault(node, voters)
 
-    def record_voters(self, log: Prefix, voters: tuple[str, ...], line: int, ref: TraceRef) -> None:
+    def record_voters(
+        self, log: Prefix, voters: tuple[str, ...], adopted_at_line: int, ref: TraceRef
+    ) -> None:
         """Record that a node treats ``voters`` as the membership while its log is ``log``.
 
-        ``line`` is the line of the node's trace at which it adopted these voters. Its log may grow
-        while it keeps them; a later call with the same node and ``line`` replaces the earlier one.
+        It adopted these voters at ``adopted_at_line`` of its trace.  Its log may grow while it
+        keeps them; a later call for the same node and line replaces the earlier one.
         """
-        self._voters_used[ref.node, line] = (log, voters, ref)
+        self._voters_used[ref.node, adopted_at_line] = _VotersUsed(log, voters, ref)
 
     def finish(self, violations: Violations) -> None:
         """Report each node that used a set of voters different from the one in its own log."""
@@ -70,9 +89,9 @@ class ReportedMemberships:
             return self._initial[node], None
         return self._changes[max(changes, key=lambda entry: entry.index)]
 
-    def last_change_index(self, log: list[Prefix]) -> int:
-        """Return the index of the last membership change in ``log``, or 0 if it has none."""
-        return next((entry.index for entry in reversed(log) if entry in self._changes), 0)
+    def last_change_index(self, prefixes: list[Prefix]) -> int:
+        """Return the index of the last membership change among ``prefixes``, or else 0."""
+        return next((entry.index for entry in reversed(prefixes) if entry in self._changes), 0)
 
 
 class NodeMembership:
@@ -91,10 +110,14 @@ class NodeMembership:
         """The index of the entry or snapshot that set ``voters``; 0 for the initial voters."""
         self._change_ref: TraceRef | None = None
 
-    def record_boot(self, voters: tuple[str, ...], log: list[Prefix], ref: TraceRef) -> None:
+    def record_boot(self, voters: tuple[str, ...], ref: TraceRef) -> None:
         self.voters = voters
-        self._change_index = self._memberships.last_change_index(log)
+        self._change_index = 0
         self._change_ref = ref
+
+    def record_recovered_log(self, prefixes: list[Prefix]) -> None:
+        """Find the entry that set the voters with which the node has booted."""
+        self._change_index = self._memberships.last_change_index(prefixes)
 
     def record_voters_used(self, log: Prefix, ref: TraceRef) -> None:
         """Record whom the node regards as voters, to check later that its ``log`` agrees.
@@ -104,19 +127,23 @@ class NodeMembership:
         if log.index and self._change_ref is not None:
             self._memberships.record_voters(log, self.voters, self._change_ref.line, ref)
 
-    def record_change(self, event: MembershipChanged, log: list[Prefix], ref: TraceRef) -> None:
+    def record_change(
+        self, event: MembershipChanged, prefixes: list[Prefix] | None, ref: TraceRef
+    ) -> None:
         """Check and record new voters.
 
-        ``log[i]`` is the node's log up to index i. ``log`` is empty if that log is unknown.
+        ``prefixes[i]`` is the node's log up to index i.  ``None`` means that its log is unknown.
         """
-        if 0 < event.index < len(log):
-            self._memberships.record_change(log[event.index], event.voters, ref)
-        elif event.index and log:
-            self._report(
-                f"{self._node} says the voters are {', '.join(event.voters)} from entry"
-                f" {event.index} on, but its log ends at index {len(log) - 1}",
-                ref,
-            )
+        are_initial_voters = event.index == 0
+        if prefixes is not None and not are_initial_voters:
+            if 0 < event.index < len(prefixes):
+                self._memberships.record_change(prefixes[event.index], event.voters, ref)
+            else:
+                self._report(
+                    f"{self._node} says the voters are {', '.join(event.voters)} from entry"
+                    f" {event.index} on, but its log ends at index {len(prefixes) - 1}",
+                    ref,
+                )
 
         # A lower index means that the node has dropped a change, and returns to earlier voters.
         if event.index > self._change_index:

@@ -11,13 +11,13 @@ from __future__ import annotations
 from collections import deque
 from typing import Final, assert_never
 
-from hearsay.checker.raft.complete_traces.cluster import ClusterMonitor, TraceGaps
+from hearsay.checker.raft.complete_traces.cluster import ClusterMonitor
 from hearsay.checker.raft.complete_traces.replica import ReplicaMonitor
 from hearsay.checker.raft.ledger import Ledger
 from hearsay.checker.raft.log_digest import OutOfRange
 from hearsay.checker.raft.prefix import Prefix
 from hearsay.checker.raft.violations import Invariant, TraceRef, Violations, is_wiped
-from hearsay.checker.raft.votes import VoteMonitor
+from hearsay.checker.raft.votes import NOBODY, VoteMonitor
 from hearsay.checker.verdicts.causes import Cause
 from hearsay.checker.verdicts.verdict import Anomaly, Inconclusive, Invalid, Observations, Verdict
 from hearsay.histories.cluster.trace import (
@@ -52,13 +52,16 @@ _BETWEEN_NODES: Final = (
     Invariant.LOG_MATCHING,
     Invariant.COMMITTED_AGREE,
 )
-_NEEDS: Final = {
+_EVIDENCE_IF_UNCHECKED: Final = {
     Invariant.STATE_MACHINE_SAFETY: "an entry that is applied twice",
     Invariant.DETERMINISM: "an entry that is applied twice",
     Invariant.ELECTION_RESTRICTION: "a vote that compares two logs",
     Invariant.FRESH_READS: "a linearizable read",
 }
-"""The checks of these invariants note themselves whether they were exercised."""
+"""These invariants are exercised only if a check has added them to ``Violations.checked``.
+
+The value says what was missing otherwise.
+"""
 
 
 class MalformedTrace(ValueError):
@@ -99,7 +102,8 @@ class RaftMonitor:
         if monitor is None:
             monitor = self._nodes[node] = _NodeMonitor(node, self._cluster, self._violations)
         self._event_count += 1
-        if not monitor.feed(event) and monitor not in self._waiting:
+        monitor.feed(event)
+        if monitor.queue and monitor not in self._waiting:
             self._waiting.append(monitor)
         if self._waiting:
             self._resume_waiting()
@@ -121,12 +125,13 @@ class RaftMonitor:
     def finish(self) -> Verdict:
         """Return the verdict, assuming that no more events will arrive."""
         violations = self._violations.copy()
-        gaps = self._trace_gaps()
+        untraced = self._untraced_members()
         # A snapshot of an unknown log is a violation, unless a missing trace may have that log.
-        if gaps.untraced <= {waiting.name for waiting in self._waiting}:
+        all_others_are_complete = untraced.issubset(waiting.name for waiting in self._waiting)
+        if all_others_are_complete:
             for waiting in self._waiting:
                 waiting.report_unknown_snapshot(violations)
-        self._cluster.finish(gaps, violations)
+        self._cluster.finish(untraced, violations)
 
         needs = self._unexercised()
         violations.required_evidence |= needs
@@ -134,14 +139,13 @@ class RaftMonitor:
         if violations:
             return Invalid(violations.anomalies(), scope=violations.scope())
 
-        untraced = sorted(gaps.untraced)
         if not self._event_count:
             return Inconclusive(Cause.NOTHING_TO_CHECK, "the traces have no events")
         if untraced:
             return Inconclusive(
                 Cause.INCOMPLETE_EVIDENCE,
-                f"no complete trace of {', '.join(untraced)}: the trace is missing, or begins after"
-                " the node's first start",
+                f"no complete trace of {', '.join(sorted(untraced))}: the trace is missing, or"
+                " begins after the node's first start",
             )
         cluster = self._cluster
         if not cluster.leaders:
@@ -160,7 +164,7 @@ class RaftMonitor:
     def _unexercised(self) -> dict[Invariant, str]:
         """Return the invariants that nothing could have broken, each with what it would need."""
         needs = self._cluster.unexercised()
-        for invariant, need in _NEEDS.items():
+        for invariant, need in _EVIDENCE_IF_UNCHECKED.items():
             if invariant not in self._violations.checked:
                 needs[invariant] = need
         if len(self._nodes) < 2:
@@ -169,10 +173,11 @@ class RaftMonitor:
             needs[Invariant.RECOVERY] = "a restart"
         return needs
 
-    def _trace_gaps(self) -> TraceGaps:
+    def _untraced_members(self) -> frozenset[str]:
+        """Return the members whose trace is missing or incomplete."""
         all_nodes = set(self._nodes).union(*(node.members for node in self._nodes.values()))
         complete = {name for name, node in self._nodes.items() if node.complete}
-        return TraceGaps(frozenset(all_nodes - complete))
+        return frozenset(all_nodes - complete)
 
 
 class _NodeMonitor:
@@ -192,8 +197,10 @@ class _NodeMonitor:
         self._recovering = False
         self._incarnation = 0
         self._durable_incarnation = 0
-        self._has_first_boot = True
-        self._queue: deque[NodeEvent] = deque()
+        self._begins_late = False
+        """Whether the node has a past that its trace does not show."""
+        self.queue: deque[NodeEvent] = deque()
+        """The events that cannot be checked yet; see ``feed``."""
 
     @property
     def blocking_event(self) -> NodeEvent | None:
@@ -202,30 +209,28 @@ class _NodeMonitor:
         The monitor cannot check that event until another node's trace shows which log the snapshot
         covers.
         """
-        return self._queue[0] if self._queue else None
+        return self.queue[0] if self.queue else None
 
     @property
     def complete(self) -> bool:
         """Return whether the node's trace was followed without a gap from its very first start."""
-        return self._has_first_boot and self._replica.tracked and not self._queue
+        return not self._begins_late and self._replica.tracked and not self.queue
 
-    def feed(self, event: NodeEvent) -> bool:
-        """Check ``event`` and return true, or queue it and return false.
+    def feed(self, event: NodeEvent) -> None:
+        """Check ``event``, or queue it.
 
         A snapshot that this node installs can only be checked once some node's trace has shown the
         log that it covers. Until then, the installation and all later events wait in the queue.
         """
-        if not self._queue and self._try_check(event):
-            return True
-        self._queue.append(event)
-        return False
+        if self.queue or not self._try_check(event):
+            self.queue.append(event)
 
     def resume(self) -> bool:
         """Try again to check the events that ``feed`` queued.  Return whether any was checked."""
-        before = len(self._queue)
-        while self._queue and self._try_check(self._queue[0]):
-            self._queue.popleft()
-        return len(self._queue) < before
+        before = len(self.queue)
+        while self.queue and self._try_check(self.queue[0]):
+            self.queue.popleft()
+        return len(self.queue) < before
 
     def report_unknown_snapshot(self, violations: Violations) -> None:
         event = self.blocking_event
@@ -238,6 +243,7 @@ class _NodeMonitor:
         )
 
     def _try_check(self, event: NodeEvent) -> bool:
+        """Check ``event``; return false if it must wait for the log of its snapshot."""
         log = None
         if isinstance(event, SnapshotInstalled) and self.boots:
             log = self._cluster.find_log(event.index, event.term, event.log_digest)
@@ -246,28 +252,23 @@ class _NodeMonitor:
 
         self.line += 1
         ref = TraceRef(self.name, self.line, event)
-        # ``_on_event_while_down`` also notes the gap in the trace, or reports a violation.
-        if self._is_running or isinstance(event, Booted) or self._on_event_while_down(ref):
-            try:
-                self._dispatch(event, log, ref)
-            except OutOfRange as problem:
-                raise MalformedTrace(f"{self.name} line {self.line}: {problem}") from problem
+        if not self._is_running and not isinstance(event, Booted):
+            if not self.boots:
+                self._begins_late = True
+                return True  # The start of the trace is missing, so there is nothing to check.
+            self._report_went_on_after_stop(ref)
+            self._is_running = True
+
+        try:
+            self._dispatch(event, log, ref)
+        except OutOfRange as problem:
+            raise MalformedTrace(f"{self.name} line {self.line}: {problem}") from problem
         return True
 
-    def _on_event_while_down(self, ref: TraceRef) -> bool:
-        """Handle an event before the node's first boot or after a stop; return whether to check it.
-
-        An event before the first boot cannot be checked: the start of the trace is missing.  An
-        event after a stop is a violation in itself, but is still checked like any other.
-        """
-        if not self.boots:
-            self._has_first_boot = False
-            return False
-        self._is_running = True
+    def _report_went_on_after_stop(self, ref: TraceRef) -> None:
         self._violations.report(
             Invariant.RECOVERY, f"{self.name} went on after it had stopped, without a restart", ref
         )
-        return True
 
     def _dispatch(self, event: NodeEvent, log: Prefix | None, ref: TraceRef) -> None:  # noqa: C901  It is a flat match.
         """Pass ``event`` to the checks that concern it.
@@ -283,7 +284,7 @@ class _NodeMonitor:
             case Persisted():
                 # If a node dies before its first write, its next start reuses the incarnation.
                 self._durable_incarnation = max(self._durable_incarnation, self._incarnation)
-                votes.record_persist(event.term, event.vote or "", ref)
+                votes.record_persist(event.term, event.vote or NOBODY, ref)
                 replica.record_persist(event, ref)
             case PositionSent():
                 votes.record_sent_term(event.term, ref)
@@ -375,8 +376,8 @@ class _NodeMonitor:
         self._incarnation = event.incarnation
         self.members.update(event.members)
         if is_first and (event.term or event.vote is not None or event.recovering):
-            self._has_first_boot = False  # The node has a past that its trace does not show.
+            self._begins_late = True
 
         has_disk = not (is_first or is_wiped(event))
-        self._votes.record_boot(event.term, event.vote or "", ref, has_disk=has_disk)
+        self._votes.record_boot(event.term, event.vote or NOBODY, ref, has_disk=has_disk)
         self._replica.record_boot(event, ref, is_first_boot=is_first)

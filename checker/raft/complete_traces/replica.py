@@ -35,12 +35,12 @@ class ReplicaMonitor:
     nodes. ``tracked`` is true while the checker knows the node's log; after some violations it does
     not.
 
-    ``_written`` holds the node's last durable log, followed by every log that it has had in memory
-    since. After a crash the node may restart with any of them, because a write can reach the disk
-    without being recorded in the trace.
+    ``_recoverable_logs`` holds the node's last durable log, followed by every log that it has had
+    in memory since.  After a crash the node may restart with any of them, because a write can reach
+    the disk without being recorded in the trace.
 
-    For example, a node has synced entries 1 to 5, and appends 6 and 7. ``_written`` then has the
-    logs that end at 5, 6 and 7. A sync up to 6 drops the first of them, so a restart with only
+    For example, a node has synced entries 1 to 5, and appends 6 and 7.  The logs that end at 5, 6
+    and 7 are then recoverable.  A sync up to 6 drops the first of them, so a restart with only
     entries 1 to 5 is a violation from then on.
 
     A log is a ``Prefix``, which also stands for its last entry; equal logs are the same object.
@@ -53,7 +53,7 @@ class ReplicaMonitor:
         self._violations = violations
         self._log = [cluster.root]
         """``_log[i]`` is the node's log up to index i."""
-        self._written = deque([cluster.root])
+        self._recoverable_logs = deque([cluster.root])
         self._durable_term = 0
         self._durable_ref: TraceRef | None = None
         self._commit = 0
@@ -80,32 +80,32 @@ class ReplicaMonitor:
         """Return the voting members, as this node currently sees them."""
         return self._membership.voters
 
+    @property
+    def _durable_log(self) -> Prefix:
+        return self._recoverable_logs[0]
+
     # --- lifecycle -----------------------------------------------------------------
 
     def record_boot(self, event: Booted, ref: TraceRef, *, is_first_boot: bool) -> None:
         self._leader_term = None
         self._applied = event.snapshot_index
         if is_wiped(event):
-            self._written = deque([self._cluster.root])
+            self._recoverable_logs = deque([self._cluster.root])
             self._commit = 0
         if is_first_boot:
             self._cluster.memberships.record_initial(self._node, event.members)
             self.tracked = not event.last_index  # Otherwise its log is older than its trace.
-        # The log is not known yet. If it can be recovered, this is repeated with it below.
-        self._membership.record_boot(event.members, [], ref)
+        self._membership.record_boot(event.members, ref)
         if not self.tracked:
             return
 
-        recovered = self._find_written(event)
-        if recovered is None:
-            recovered = self._find_written_prefix(event)
-            self._report_bad_recovery(event, recovered, ref)
+        recovered = self._check_recovered_log(event, ref)
         if recovered is None:
             self.tracked = False
             return
 
         self._rebuild(recovered)
-        self._membership.record_boot(event.members, self._log, ref)
+        self._membership.record_recovered_log(self._log)
         self._membership.record_voters_used(self.last, ref)
         self._make_durable(event.term, ref)
         self._recover_commit_and_snapshot(event, ref)
@@ -134,8 +134,10 @@ class ReplicaMonitor:
             self._cluster.record_follower_commit(self._log[self._commit], ref)
 
     def record_vote(self, event: Voted, ref: TraceRef) -> None:
-        if self.tracked and self.last.index and None not in (event.last_index, event.last_term):
-            claimed = KnownEntry(event.last_index or 0, event.last_term, None, ref)
+        if event.last_index is None or event.last_term is None:
+            return
+        if self.tracked and self.last.index:
+            claimed = KnownEntry(event.last_index, event.last_term, None, ref)
             own = _last_entry(self.last, ref)
             rules.check_vote(self._violations, own, claimed, event.candidate, event.term)
 
@@ -181,13 +183,13 @@ class ReplicaMonitor:
             self.last, event, ref, is_leader=self._leader_term == event.term
         )
         self._log.append(prefix)
-        self._written.append(prefix)
+        self._recoverable_logs.append(prefix)
 
     def record_membership_change(self, event: MembershipChanged, ref: TraceRef) -> None:
         if self.tracked and self._leader_term is not None:
             committed = prefix_at(self.last, min(self._commit, self.last.index))
             self._membership.check_change_allowed(event, self._leader_term, committed, ref)
-        self._membership.record_change(event, self._log if self.tracked else [], ref)
+        self._membership.record_change(event, self._log if self.tracked else None, ref)
 
     def record_truncation(self, event: Truncated, ref: TraceRef) -> None:
         if self.tracked and event.from_index <= self.last.index:
@@ -216,7 +218,7 @@ class ReplicaMonitor:
 
         self._cluster.record_truncation(dropped, self.last.term, ref)
         del self._log[index:]
-        self._written.append(self.last)
+        self._recoverable_logs.append(self.last)
 
     # --- snapshots -----------------------------------------------------------------
 
@@ -271,7 +273,7 @@ class ReplicaMonitor:
         if not has_prefix(self.last, log):
             self._check_replaced(log, ref)
             self._replace_log(log)
-            self._written.append(self.last)
+            self._recoverable_logs.append(self.last)
             self._membership.record_snapshot(event.index, ref)
         self._commit, self._commit_ref = event.index, ref
         self._commit_max = max(self._commit_max, event.index)
@@ -297,15 +299,8 @@ class ReplicaMonitor:
         if not self.tracked:
             return
 
-        # Find the log that was persisted. The node can no longer restart with an older one.
-        position = (event.last_index, event.last_term)
-        matches = (
-            skipped
-            for skipped, prefix in enumerate(self._written)
-            if (prefix.index, prefix.term) == position
-        )
-        skipped = next(matches, None)
-        if skipped is None:
+        older_count = self._count_logs_before(event.last_index, event.last_term)
+        if older_count is None:
             self._report(
                 Invariant.DURABLE_FIRST,
                 f"{self._node} persisted a log that ends at index {event.last_index} of term"
@@ -315,9 +310,18 @@ class ReplicaMonitor:
             )
             self.tracked = False
             return
-        for _ in range(skipped):
-            self._written.popleft()
+
+        # The node can no longer restart with a log that is older than the persisted one.
+        for _ in range(older_count):
+            self._recoverable_logs.popleft()
         self._make_durable(event.term, ref)
+
+    def _count_logs_before(self, last_index: int, last_term: int) -> int | None:
+        """Return how many recoverable logs precede the one with this end, if there is one."""
+        for position, log in enumerate(self._recoverable_logs):
+            if log.index == last_index and log.term == last_term:
+                return position
+        return None
 
     def record_sent_position(self, event: PositionSent, ref: TraceRef) -> None:
         if self.tracked and not self._is_durable(event):
@@ -325,7 +329,7 @@ class ReplicaMonitor:
             rules.report_not_durable(self._violations, told, self._durable_ref)
 
     def _is_durable(self, event: PositionSent) -> bool:
-        durable = self._written[0]
+        durable = self._durable_log
         if (
             event.term <= self._durable_term
             and 0 <= event.last_index <= durable.index
@@ -337,23 +341,28 @@ class ReplicaMonitor:
 
     def _make_durable(self, term: int, ref: TraceRef) -> None:
         self._durable_term, self._durable_ref = term, ref
-        self._cluster.record_durable(self._node, term, self._written[0], ref)
+        self._cluster.record_durable(self._node, term, self._durable_log, ref)
 
     # --- recovery ------------------------------------------------------------------
 
-    def _find_written(self, event: Booted) -> Prefix | None:
-        """Find the log that a restarted node reports among those that it wrote; None if absent.
+    def _check_recovered_log(self, event: Booted, ref: TraceRef) -> Prefix | None:
+        """Return the log with which the node came back, or ``None`` if we cannot tell which it is.
 
-        The candidates are the last log that it synced before the restart, and all later ones.
+        Report a violation unless it is one of the recoverable logs.
         """
-        return next((prefix for prefix in self._written if _is_log_of(prefix, event)), None)
+        for log in self._recoverable_logs:
+            if _is_log_of(log, event):
+                return log
+        shortened = self._find_shortened_log(event)
+        self._report_bad_recovery(event, shortened, ref)
+        return shortened
 
-    def _find_written_prefix(self, event: Booted) -> Prefix | None:
-        """Return the log that a restarted node reports, if it is a proper prefix of a written log.
+    def _find_shortened_log(self, event: Booted) -> Prefix | None:
+        """Return the log that a restarted node reports, if it is part of a recoverable one.
 
         For example, the node wrote entries 1 to 9 and came back with 1 to 7. Otherwise return None.
         """
-        for prefix in self._written:
+        for prefix in self._recoverable_logs:
             if 0 <= event.last_index < prefix.index:
                 part = prefix_at(prefix, event.last_index)
                 if _is_log_of(part, event):
@@ -362,12 +371,13 @@ class ReplicaMonitor:
 
     def _report_bad_recovery(self, event: Booted, recovered: Prefix | None, ref: TraceRef) -> None:
         """Report a restart with a log that the node never wrote: too short, or else different."""
-        written = self._written[0]
-        durable = KnownEntry(written.index, written.term, None, self._durable_ref or ref)
+        synced = self._durable_log
+        durable = KnownEntry(synced.index, synced.term, None, self._durable_ref or ref)
         last = KnownEntry(event.last_index, event.last_term, None, ref)
-        logs = self._loss(recovered)
-        is_long_enough = rules.check_recovered_log(self._violations, durable, last, logs)
-        if is_long_enough:
+        logs = self._diff_if_entries_lost(recovered)
+        rules.check_recovered_log(self._violations, durable, last, logs)
+        was_reported_as_too_short = last.ends_before(durable)
+        if not was_reported_as_too_short:
             problem = (
                 f"{self._node} restarted with a log that ends at {last}; that is neither the log"
                 " that it last synced nor one that it wrote afterwards"
@@ -376,7 +386,7 @@ class ReplicaMonitor:
 
     def _rebuild(self, recovered: Prefix) -> None:
         self._replace_log(recovered)
-        self._written = deque([recovered])
+        self._recoverable_logs = deque([recovered])
 
     def _replace_log(self, last: Prefix) -> None:
         """Make ``last`` the node's log, keeping the part that the old log shares with it."""
@@ -437,7 +447,7 @@ class ReplicaMonitor:
             )
         rules.check_commit_term(self._violations, _last_entry(prefix, ref), term, ref)
         self._membership.record_voters_used(self.last, ref)
-        own_disk = self._durable_term == term and has_prefix(self._written[0], prefix)
+        own_disk = self._durable_term == term and has_prefix(self._durable_log, prefix)
         self._cluster.record_leader_commit(term, prefix, ref, voters=self.voters, own_disk=own_disk)
 
     def record_apply(self, event: Applied, ref: TraceRef) -> None:
@@ -534,10 +544,10 @@ class ReplicaMonitor:
 
         ``after`` is the log that the node is left with, if the violation is a loss of entries.
         """
-        logs = self._loss(after)
+        logs = self._diff_if_entries_lost(after)
         self._violations.report(invariant, explanation, *witnesses, blamed=witnesses[-1], logs=logs)
 
-    def _loss(self, after: Prefix | None) -> LogDiff | None:
+    def _diff_if_entries_lost(self, after: Prefix | None) -> LogDiff | None:
         """Return the node's log beside the log ``after``, if that lacks some of its entries."""
         if after is None or has_prefix(after, self.last):
             return None

@@ -19,9 +19,10 @@ from bisect import bisect_left, bisect_right
 from collections.abc import Collection, Mapping, Sequence
 from dataclasses import dataclass, replace
 from itertools import chain
-from typing import Final, NamedTuple
+from typing import NamedTuple
 
 import msgspec
+from msgspec import Struct
 
 from hearsay.checker.interface.base import Deadline, no_deadline
 from hearsay.checker.raft import rules
@@ -31,13 +32,10 @@ from hearsay.checker.raft.log_matching import check_entry
 from hearsay.checker.raft.partial_traces.known_log import KnownLog
 from hearsay.checker.raft.partial_traces.majorities import Majorities
 from hearsay.checker.raft.violations import Invariant, Witness
-from hearsay.checker.raft.votes import VoteMonitor
+from hearsay.checker.raft.votes import NOBODY, VoteMonitor
 from hearsay.checker.verdicts.verdict import Observations
 from hearsay.histories.cluster.partial_trace import Digest, PartialEvent
 from hearsay.histories.cluster.poll import LEADER
-
-_CAMPAIGNING: Final = (None, LEADER, "candidate")
-"""A trace with only these roles does not show when its node steps down."""
 
 
 def record_partial_traces(
@@ -63,22 +61,22 @@ def record_partial_traces(
     Raises:
         DeadlineExceeded: The ``deadline`` has passed.
     """
-    kinds = [{event.type for event in events} for events in traces.values()]
-    appending = sum("appended" in recorded for recorded in kinds)
+    event_types_by_node = [{event.type for event in events} for events in traces.values()]
+    nodes_recording_appends = sum("appended" in event_types for event_types in event_types_by_node)
     # A gap in one log's indexes means batches or snapshots that no trace records.  These may
     # replace entries unnoticed in the other logs, too.
-    follows_logs = not any(map(_has_index_gaps, traces.values()))
+    logs_have_no_gaps = not any(map(_has_index_gaps, traces.values()))
     memberships = _memberships(traces)
     has_fixed_voters = not is_reconfigured and len(memberships) <= 1
     leader_terms = _leader_terms(traces)
     majorities = Majorities(traces, ledger.violations, on_one_clock)
 
     count = 0
-    for (node, events), event_types in zip(traces.items(), kinds, strict=True):
+    for (node, events), event_types in zip(traces.items(), event_types_by_node, strict=True):
         coverage = _TraceCoverage(
             records_restarts=records_restarts or "booted" in event_types,
-            records_step_downs=any(event.role not in _CAMPAIGNING for event in events),
-            records_log=follows_logs and "appended" in event_types,
+            records_step_downs=_shows_step_downs(events),
+            records_log=logs_have_no_gaps and "appended" in event_types,
             records_truncations="truncated" in event_types,
             records_terms=any(
                 event.term and event.type in ("term_adopted", "persisted") for event in events
@@ -87,7 +85,7 @@ def record_partial_traces(
             replies=[event for event in events if event.type == "position_told"],
             has_node_zero=any(event.candidate == 0 for event in events),
             leader_terms=leader_terms,
-            applies_prove_commits=appending > 0,
+            applies_prove_commits=nodes_recording_appends > 0,
             may_lose_data=node in damaged,
             may_rejoin=_was_no_member(node, memberships, traces.keys()),
         )
@@ -98,13 +96,21 @@ def record_partial_traces(
             if count % EVENTS_PER_DEADLINE_CHECK == 0 and deadline():
                 raise DeadlineExceeded(f"after {count:,} events")
 
-    traced_nodes = sum(map(bool, kinds))
+    traced_nodes = sum(1 for events in traces.values() if events)
     if ledger.leaders and traced_nodes > 1:
         ledger.violations.checked.add(Invariant.ELECTION_SAFETY)
     # A leader that commits leaves its term in its own trace, and in the logs of a majority.
-    all_record_terms = all(recorded & {"role_changed", "appended"} for recorded in kinds)
-    ledger.finish(knows_all_terms=all_record_terms or 2 * appending > len(kinds))
+    all_record_terms = all(
+        event_types & {"role_changed", "appended"} for event_types in event_types_by_node
+    )
+    majority_records_appends = 2 * nodes_recording_appends > len(traces)
+    ledger.finish(knows_all_terms=all_record_terms or majority_records_appends)
     return Observations(used=count, what="node events")
+
+
+def _shows_step_downs(events: Sequence[PartialEvent]) -> bool:
+    """Return whether a node records a role that it takes by stepping down, such as follower."""
+    return any(event.role not in (None, LEADER, "candidate") for event in events)
 
 
 def _memberships(traces: Mapping[str, Sequence[PartialEvent]]) -> set[frozenset[str]]:
@@ -163,7 +169,8 @@ class _TraceCoverage:
         replies: The node's acknowledgements of entries (``position_told``).
         has_node_zero: It has voted for a candidate with the ID 0.
         leader_terms: All terms that had a leader, in order; ``None`` if some may be unknown.
-        applies_prove_commits: An entry that the node applies counts as committed.
+        applies_prove_commits: An entry that the node applies counts as committed, and so is
+            compared with the logs of all nodes.  This is false if no node records its log.
         may_lose_data: A fault may have taken data from its disk.
         may_rejoin: It was no member at some time, so it may have joined as a new node.
     """
@@ -181,24 +188,26 @@ class _TraceCoverage:
     may_lose_data: bool
     may_rejoin: bool
 
-    def next_term(self, line: int) -> int:
-        """Return the term of the first acknowledgement from ``line`` on; 0 if there is none."""
+    def term_of_next_acknowledgement(self, line: int) -> int | None:
+        """Return the term of the first acknowledgement from ``line`` on, if that is known."""
         first = bisect_left(self.replies, line, key=lambda reply: reply.line)
-        if first == len(self.replies):
-            return 0
-        return self.replies[first].term or 0
+        return self.replies[first].term if first < len(self.replies) else None
 
-    def may_be_replaced(self, entry: KnownEntry, term: int | None) -> bool:
-        """Return whether a later leader may have made a node drop ``entry``, up to ``term``."""
+    def may_be_replaced(self, entry: KnownEntry, up_to_term: int | None) -> bool:
+        """Return whether a later leader may have made a node drop ``entry``.
+
+        Only the leaders up to ``up_to_term`` count, or all of them if that is ``None``.
+        """
         if entry.term is None:
             return True
         if self.leader_terms is None:
-            return term is None or entry.term < term  # Any later term may have had a leader.
+            # Any later term may have had a leader.
+            return up_to_term is None or entry.term < up_to_term
 
         later = bisect_right(self.leader_terms, entry.term)
         if later == len(self.leader_terms):
             return False
-        return term is None or self.leader_terms[later] <= term
+        return up_to_term is None or self.leader_terms[later] <= up_to_term
 
 
 @dataclass(frozen=True, slots=True)
@@ -232,6 +241,13 @@ class _Leadership(NamedTuple):
     witness: Witness
 
 
+class _Peak(Struct, frozen=True):
+    """The highest value that an index has had in one incarnation, and the step that shows it."""
+
+    index: int
+    witness: Witness
+
+
 class _NodeMonitor:
     """Reads the steps of one node in their order."""
 
@@ -254,13 +270,14 @@ class _NodeMonitor:
         self._snapshot_index = 0
         self._voters_entry: KnownEntry | None = None
         """The entry that has changed the voters last."""
-        self._durable_max: tuple[float, int] = (0, 0)
-        """No entry with a higher term, and none with a higher index, has ever been persisted."""
+        self._highest_persisted_term: float = 0
+        """The highest term of any entry that it has persisted; infinite if one is unknown."""
+        self._highest_persisted_index = 0
         self._reset_volatile_state()
 
     def _reset_volatile_state(self) -> None:
-        self._high_water_marks: dict[Invariant, tuple[int, Witness]] = {}
-        """The highest commit index and applied index of this incarnation."""
+        self._commit_peak: _Peak | None = None
+        self._applied_peak: _Peak | None = None
         self._leadership: _Leadership | None = None
         self._last_write: Witness | None = None
         """The last event of this incarnation that said how far the log is on the disk."""
@@ -285,6 +302,7 @@ class _NodeMonitor:
         self, event: PartialEvent, entry: KnownEntry, last: KnownEntry | None, witness: Witness
     ) -> None:
         """Check ``event``; ``entry`` is made from its ``index``, ``last`` from ``last_index``."""
+        # The parser requires the fields that are followed by ``or 0``, which only serves mypy.
         match event.type:
             case "booted":
                 self._boot(event, last, witness)
@@ -306,7 +324,7 @@ class _NodeMonitor:
             case "truncated":
                 self._truncate(event.from_index or 0, witness)
             case "committed":
-                self._check_monotonic(Invariant.COMMIT_POINTS, entry.index, "commit index", witness)
+                self._check_commit_index(entry)
                 self._commit(entry, event)
             case "applied":
                 self._apply(entry, event)
@@ -327,9 +345,12 @@ class _NodeMonitor:
         has_disk = not (event.recovering or self._coverage.may_lose_data or is_new_member)
         if not has_disk:
             self._committed, self._log = {}, KnownLog(is_recorded=self._coverage.records_log)
-        # The leader that has ordered a truncation may be of a term that was not yet on the disk.
-        if not (has_disk and self._durable):
             self._durable = self._acknowledged = None
+        elif self._durable is None:
+            # Suppose that the node acknowledged entry 7, and truncated it for a leader of term 5.
+            # If it died before storing that term, it restarts in term 4, and the truncation would
+            # look unjustified.
+            self._acknowledged = None
         self._restart(event.term, self._vote_of(event), witness, has_disk=has_disk)
         self._set_voters(event.members)
         if last is None:
@@ -350,7 +371,7 @@ class _NodeMonitor:
 
     def _vote_of(self, event: PartialEvent) -> str | None:
         if event.vote == 0 and not self._coverage.has_node_zero:
-            return ""  # The number 0 means nobody in etcd, but is a node's ID elsewhere.
+            return NOBODY  # The number 0 means nobody in etcd, but is a node's ID elsewhere.
         return None if event.vote is None else str(event.vote)
 
     def _set_voters(self, voters: Sequence[str | int] | None) -> None:
@@ -361,36 +382,44 @@ class _NodeMonitor:
 
     def _change_voters(self, event: PartialEvent, witness: Witness) -> None:
         """Check that a leader begins a change of voters only when the last one is committed."""
-        before, voters = self._voters_entry, set(self._voters)
+        previous_change = self._voters_entry
+        old_voters = set(self._voters)
         self._set_voters(event.voters)
-        if voters == set(self._voters):
+        if old_voters == set(self._voters):
             return
         self._voters_entry = entry = self._log.get(event.index or 0)
-        if before is None or entry is None:
+        if previous_change is None or entry is None:
             return
 
         leader = self._ledger.leaders.get(entry.term or 0)
         if leader is None or leader.node != witness.node:
             return  # The node has only copied another leader's change.
-        if before.index >= entry.index or self._log.get(before.index) is not before:
+        if (
+            previous_change.index >= entry.index
+            or self._log.get(previous_change.index) is not previous_change
+        ):
             return  # The earlier change may no longer be in the log.
-        if Invariant.COMMIT_POINTS not in self._high_water_marks:
+        if self._commit_peak is None:
             return  # This incarnation has not recorded its commit index.
 
         self._violations.checked.add(Invariant.MEMBERSHIP)
-        if not (self._knows_committed(before) or before.index in self._committed):
+        if not (self._knows_committed(previous_change) or previous_change.index in self._committed):
             message = (
                 f"{witness.node}, leader of term {entry.term}, began to change the membership"
-                f" at entry {entry.index} before the change at entry {before.index} was committed"
+                f" at entry {entry.index} before the change at entry {previous_change.index} was"
+                " committed"
             )
-            self._violations.report(Invariant.MEMBERSHIP, message, before.witness, witness)
+            self._violations.report(Invariant.MEMBERSHIP, message, previous_change.witness, witness)
 
     def _on_term_event(self, event: PartialEvent, witness: Witness) -> None:
         term = event.term
-        if event.role is not None or (self._leadership and term != self._leadership.term):
-            self._leadership = None
+        leaves_led_term = self._leadership is not None and term != self._leadership.term
+        if event.role is not None or leaves_led_term:
+            self._leadership = None  # If the role is leader, it begins anew below.
+
         # Some systems give a pre-candidate the term that it only asks for.
-        if term is None or "pre" in (event.role or ""):
+        is_pre_candidate = event.role is not None and "pre" in event.role
+        if term is None or is_pre_candidate:
             return
 
         self._votes.record_term(term, witness)
@@ -400,7 +429,7 @@ class _NodeMonitor:
             self._majorities.check_election(term, self._voters, witness)
             if self._coverage.records_step_downs:
                 self._leadership = _Leadership(term, witness)
-            if self._coverage.records_log and (last := self._log.last(witness)):
+            if self._coverage.records_log and (last := self._log.upper_bound(witness)):
                 self._ledger.record_leader_log(term, last, witness)
 
     def _vote(self, term: int, candidate: str, claimed: KnownEntry | None, vote: Witness) -> None:
@@ -434,25 +463,28 @@ class _NodeMonitor:
             return
         if self._last_write is not None:
             self._violations.checked.add(Invariant.DURABLE_FIRST)
-            term_max, index_max = self._durable_max
-            if last.index > index_max or (last.term or 0) > term_max:
+            is_beyond_disk = (
+                last.index > self._highest_persisted_index
+                or (last.term or 0) > self._highest_persisted_term
+            )
+            if is_beyond_disk:
                 rules.report_not_durable(self._violations, last, self._last_write)
 
         # A truncation is checked only now, since the node may append the same entries again.
-        if self._durable is None and (end := self._log.certain_last()):
+        may_have_truncated = self._durable is None
+        if may_have_truncated and (end := self._log.certain_last()):
             self._check_acknowledged_kept(replace(end, witness=witness), event.line)
         self._durable = self._newer(self._durable, last)
         self._acknowledged = self._newer(self._acknowledged, last)
 
-    def _raise_durable_max(self, last: KnownEntry) -> None:
-        term_max, index_max = self._durable_max
-        # If the term is unknown, any term may be on the disk.
+    def _raise_highest_persisted(self, last: KnownEntry) -> None:
         term = math.inf if last.term is None else last.term
-        self._durable_max = max(term_max, term), max(index_max, last.index)
+        self._highest_persisted_term = max(self._highest_persisted_term, term)
+        self._highest_persisted_index = max(self._highest_persisted_index, last.index)
 
     def _record_log_end(self, last: KnownEntry) -> None:
         """Record that the log on the disk ends with ``last``, after a write or a restart."""
-        self._raise_durable_max(last)
+        self._raise_highest_persisted(last)
         if self._is_cut_off(self._durable, last):
             self._durable = None
         if self._is_cut_off(self._acknowledged, last):
@@ -463,23 +495,25 @@ class _NodeMonitor:
         return entry is not None and entry.index > self._snapshot_index and last.ends_before(entry)
 
     def _newer(self, known: KnownEntry | None, entry: KnownEntry) -> KnownEntry:
-        entry = _complete(entry, self._log.get(entry.index))
+        entry = _with_missing_fields_from(entry, self._log.get(entry.index))
         return known if known and known.position > entry.position else entry
 
-    def _must_keep(self, entry: KnownEntry, term: int | None) -> bool:
-        """Return whether a node that has had ``entry`` must still have it in ``term``.
+    def _must_keep(self, entry: KnownEntry, up_to_term: int | None) -> bool:
+        """Return whether a node must keep ``entry`` until ``up_to_term``, or for ever if ``None``.
 
         Only a conflict with the log of a later leader allows a node to drop an entry.
         """
-        untouched = self._log.get(entry.index) if self._coverage.records_truncations else None
-        kept = self._committed.get(entry.index, untouched)
+        # The entry stays if it is committed, or if the trace would have shown its truncation.
+        kept = self._committed.get(entry.index)
+        if kept is None and self._coverage.records_truncations:
+            kept = self._log.get(entry.index)
         if kept is not None and entry.term is not None and kept.term == entry.term:
-            return True  # It is committed, or the trace would have shown its truncation.
-        return not self._coverage.may_be_replaced(entry, term)
+            return True
+        return not self._coverage.may_be_replaced(entry, up_to_term)
 
-    def _must_be_on_disk(self, entry: KnownEntry, term: int | None) -> bool:
+    def _must_be_on_disk(self, entry: KnownEntry, up_to_term: int | None) -> bool:
         """Return whether the log on the disk must still reach ``entry``, which was durable."""
-        return entry.index > self._snapshot_index and self._must_keep(entry, term)
+        return entry.index > self._snapshot_index and self._must_keep(entry, up_to_term)
 
     def _check_acknowledged_kept(self, last: KnownEntry, line: int) -> None:
         """Check a log that now ends with ``last``, whichever step has made it shorter."""
@@ -487,13 +521,14 @@ class _NodeMonitor:
         if entry is None:
             return
 
-        term = None
+        up_to_term = None
         if self._coverage.records_terms:
             # A node may sync its log before its new term, as long as both precede its reply.
-            term = max(self._votes.term, last.term or 0, self._coverage.next_term(line))
+            reply_term = self._coverage.term_of_next_acknowledgement(line)
+            up_to_term = max(self._votes.term, last.term or 0, reply_term or 0)
 
         self._violations.checked.add(Invariant.ACKNOWLEDGED_KEPT)
-        if last.ends_before(entry) and self._must_be_on_disk(entry, term):
+        if last.ends_before(entry) and self._must_be_on_disk(entry, up_to_term):
             message = (
                 f"{entry.witness.node} dropped {entry}, although it had acknowledged that entry,"
                 f" and no later leader had replaced it; its log then ended at index {last.index}"
@@ -504,19 +539,23 @@ class _NodeMonitor:
 
     # --- the log -------------------------------------------------------------------
 
-    def _check_monotonic(
-        self, invariant: Invariant, value: int, what: str, witness: Witness
-    ) -> None:
-        """Check that ``value`` is not below an earlier one of the same incarnation."""
-        if invariant in self._high_water_marks:
-            peak, peak_witness = self._high_water_marks[invariant]
-            if invariant is not Invariant.STATE_MACHINE_SAFETY:  # Order is only a part of that.
-                self._violations.checked.add(invariant)
-            if value < peak:
-                message = f"{witness.node} went back to {what} {value} after {what} {peak}"
-                self._violations.report(invariant, message, peak_witness, witness)
-                return
-        self._high_water_marks[invariant] = value, witness
+    def _check_commit_index(self, entry: KnownEntry) -> None:
+        if self._commit_peak is not None:
+            self._violations.checked.add(Invariant.COMMIT_POINTS)
+        self._commit_peak = self._raised_peak(
+            self._commit_peak, entry, Invariant.COMMIT_POINTS, "commit index"
+        )
+
+    def _raised_peak(
+        self, peak: _Peak | None, entry: KnownEntry, invariant: Invariant, what: str
+    ) -> _Peak:
+        """Return the peak after ``entry``; report a violation if that is below ``peak``."""
+        if peak is None or entry.index >= peak.index:
+            return _Peak(entry.index, entry.witness)
+        node = entry.witness.node
+        message = f"{node} went back to {what} {entry.index} after {what} {peak.index}"
+        self._violations.report(invariant, message, peak.witness, entry.witness)
+        return peak
 
     def _append(self, entry: KnownEntry) -> None:
         if self._leadership and entry.term is not None and entry.term > self._leadership.term:
@@ -560,8 +599,7 @@ class _NodeMonitor:
 
     def _knows_committed(self, committed: KnownEntry) -> bool:
         """Return whether this incarnation of the node has known that the entry is committed."""
-        peak = self._high_water_marks.get(Invariant.COMMIT_POINTS)
-        return peak is not None and committed.index <= peak[0]
+        return self._commit_peak is not None and committed.index <= self._commit_peak.index
 
     def _report_dropped(self, entry: KnownEntry, verb: str, witness: Witness) -> None:
         message = f"{witness.node} {verb} its {entry}, which it knew to be committed"
@@ -573,8 +611,8 @@ class _NodeMonitor:
         """Record that the node knows its log up to ``last`` to be committed."""
         if not last.index:
             return
-        stored = self._log.confirm(last)
-        last = _complete(last, stored)
+        stored = self._log.reconcile_with(last)
+        last = _with_missing_fields_from(last, stored)
 
         # Find the term in which the entry was committed, which only a leader's own commit shows.
         leader_term = event.leader_term or None
@@ -589,20 +627,20 @@ class _NodeMonitor:
             self._votes.record_binding_term(leader_term, last.witness)
 
         self._ledger.record_commit(last, leader_term)
-        for entry in self._log.commit(last.index):
+        for entry in self._log.take_newly_committed(last.index):
             known = replace(entry, witness=_EventWitness(event, appended=entry.witness))
             self._committed[entry.index] = known
             self._ledger.record_commit(known)
 
     def _apply(self, entry: KnownEntry, event: PartialEvent) -> None:
-        self._check_monotonic(
-            Invariant.STATE_MACHINE_SAFETY, entry.index, "applying entry", entry.witness
+        self._applied_peak = self._raised_peak(
+            self._applied_peak, entry, Invariant.STATE_MACHINE_SAFETY, "applying entry"
         )
         self._ledger.record_apply(entry, _normalize_digest(event.result_digest))
         if entry.term is not None:
             self._votes.record_binding_term(entry.term, entry.witness)
 
-        stored = self._log.confirm(entry)
+        stored = self._log.reconcile_with(entry)
         if stored and None not in (stored.digest, entry.digest):
             self._violations.checked.add(Invariant.APPLIED_COMMITTED)
         if stored and stored.contradicts(entry):
@@ -626,13 +664,13 @@ class _NodeMonitor:
         self._snapshot_index = last.index
         if event.type == "snapshot_installed":
             self._log.install(last)
-            self._raise_durable_max(last)
+            self._raise_highest_persisted(last)
         self._commit(last, event)
         if (image := _normalize_digest(event.image_digest)) is not None:
             self._ledger.record_state(last.index, image, last.witness)
 
 
-def _complete(entry: KnownEntry, stored: KnownEntry | None) -> KnownEntry:
+def _with_missing_fields_from(entry: KnownEntry, stored: KnownEntry | None) -> KnownEntry:
     """Return ``entry``, with the term and the digest of ``stored`` where it gives none."""
     known = stored or entry
     return KnownEntry(

@@ -9,21 +9,24 @@ A follower stores an entry in place of the next one, and another one skips an en
 Both break log matching: they share entry 7 with n0, but not all that comes before it.
 
 A *gap* is a pair of neighbours in a log whose indexes are not consecutive, such as (4, 6). Some
-systems have gaps by nature; the caller passes the others as ``holes``. A *reading* is one poll of a
-log. It may be *torn*, because the log changed while it was read.
+systems have gaps by nature; a *hole* is a gap that is not natural for its system (``holes_in``).  A
+*reading* is one poll of a log.  It may be *torn*, because the log changed while it was read.
 """
 
 from __future__ import annotations
 
 from collections.abc import Iterator, Mapping, Sequence
 from itertools import pairwise
-from typing import NamedTuple
+from typing import Final, NamedTuple
 
 from hearsay.checker.raft.polls.polled_logs import IndexGap, index_gaps, labelled_log
 from hearsay.checker.raft.polls.streaks import PollWitness
 from hearsay.checker.raft.violations import Invariant, Violations
 from hearsay.checker.verdicts.log_diff import CONTEXT_ENTRIES, LogDiff, diff_logs, excerpt_entry
 from hearsay.histories.cluster.poll import DisorderedLogPoll, LogEntry, LogPoll, slice_log
+
+_WITNESS_ENTRIES_MAX: Final = 2 * CONTEXT_ENTRIES + 3
+"""A witness lists at most this many entries: one with its two neighbours, and their context."""
 
 
 class _Reading(NamedTuple):
@@ -34,7 +37,7 @@ class _Reading(NamedTuple):
 
     def witness(self, start: int, stop: int) -> PollWitness | None:
         """Return the entries with indexes in ``range(start, stop)`` as a witness."""
-        return _witness(self.poll, slice_log(self.log, start, stop)[: 2 * CONTEXT_ENTRIES + 3])
+        return _witness(self.poll, slice_log(self.log, start, stop)[:_WITNESS_ENTRIES_MAX])
 
 
 def check_order(
@@ -43,8 +46,9 @@ def check_order(
     violations: Violations,
 ) -> None:
     """Report each node that had a ``disordered`` log; ``logs`` has all other polls, by node."""
-    firsts = {poll.node: poll for poll in reversed(disordered)}
-    for poll in sorted(firsts.values(), key=lambda poll: poll.answered):
+    # The polls are taken backwards, so that the first of each node replaces its later ones.
+    first_by_node = {poll.node: poll for poll in reversed(disordered)}
+    for poll in sorted(first_by_node.values(), key=lambda poll: poll.answered):
         indexes = [entry.index for entry in poll.entries]
         start, stop = min(indexes), max(indexes) + 1
         # The log that has the most of these entries shows best what was expected.
@@ -70,11 +74,11 @@ def check_gaps(
 ) -> None:
     """Report the ``holes`` that neither compaction nor a torn reading explains."""
     for node, polls in logs.items():
-        for poll, gap in _skips(polls, holes):
-            own = _lasting(gap, poll, polls)
-            if own is None:
+        for poll, gap in _holes_never_filled(polls, holes):
+            own = _reading_that_confirms(gap, poll, polls)
+            if own is None or _compaction_may_explain(gap, poll, logs):
                 continue
-            other = _reading_without(gap, poll, logs)
+            other = _reading_that_fills(gap, poll, logs)
             if other is None:
                 continue
 
@@ -98,7 +102,9 @@ def check_gaps(
             break  # One gap is enough for a node, and each takes a pass over all logs.
 
 
-def _skips(polls: Sequence[LogPoll], holes: set[IndexGap]) -> Iterator[tuple[LogPoll, IndexGap]]:
+def _holes_never_filled(
+    polls: Sequence[LogPoll], holes: set[IndexGap]
+) -> Iterator[tuple[LogPoll, IndexGap]]:
     """Yield the ``holes`` of one node, except those at which it once had entries.
 
     A node that is killed while it compacts its own log may leave a hole, and has skipped nothing.
@@ -109,7 +115,9 @@ def _skips(polls: Sequence[LogPoll], holes: set[IndexGap]) -> Iterator[tuple[Log
         yield from ((poll, gap) for gap in index_gaps(poll) if gap in holes and gap in neighbours)
 
 
-def _lasting(gap: IndexGap, first: LogPoll, polls: Sequence[LogPoll]) -> _Reading | None:
+def _reading_that_confirms(
+    gap: IndexGap, first: LogPoll, polls: Sequence[LogPoll]
+) -> _Reading | None:
     """Return a reading after ``first`` which shows that ``gap`` was not temporary.
 
     A node may store a batch in any order, and stall in the middle of that.  So the gap must stay
@@ -128,29 +136,39 @@ def _lasting(gap: IndexGap, first: LogPoll, polls: Sequence[LogPoll]) -> _Readin
     return None
 
 
-def _reading_without(
+def _compaction_may_explain(
     gap: IndexGap, seen: LogPoll, logs: Mapping[str, Sequence[LogPoll]]
-) -> _Reading | None:
-    """Return a log that has both ends of ``gap`` and entries between, unless any was compacted.
+) -> bool:
+    """Return whether any node had compacted its log beyond the start of ``gap`` when it was seen.
 
     Suppose that n0 has compacted its log up to entry 50, and sends a snapshot to n1, which has 1 to
     20.  Then n1 may rightly keep those, and go on with 51.
     """
-    before, after = gap
-    complete = None
-    for node, polls in logs.items():
-        for reading in _replay(polls):
-            is_compacted = bool(reading.log) and reading.log[0].index > before
-            if is_compacted:
-                return None
+    before, _ = gap
+    return any(
+        reading.log and reading.log[0].index > before for reading in _readings_until(seen, logs)
+    )
 
-            spanned = slice_log(reading.log, before, after + 1)
-            fills_gap = len(spanned) > 2 and spanned[-1].index == after
-            if complete is None and node != seen.node and fills_gap:
-                complete = reading
+
+def _reading_that_fills(
+    gap: IndexGap, seen: LogPoll, logs: Mapping[str, Sequence[LogPoll]]
+) -> _Reading | None:
+    """Return the log of another node that has both ends of ``gap``, and entries between them."""
+    before, after = gap
+    for reading in _readings_until(seen, logs):
+        spanned = slice_log(reading.log, before, after + 1)
+        if reading.poll.node != seen.node and len(spanned) > 2 and spanned[-1].index == after:
+            return reading
+    return None
+
+
+def _readings_until(seen: LogPoll, logs: Mapping[str, Sequence[LogPoll]]) -> Iterator[_Reading]:
+    """Yield the readings of each node, up to its first one after ``seen``."""
+    for polls in logs.values():
+        for reading in _replay(polls):
+            yield reading
             if reading.poll.requested > seen.answered:
-                break  # A later compaction cannot have caused the gap.
-    return complete
+                break
 
 
 def _readings(logs: Mapping[str, Sequence[LogPoll]], *, except_node: str) -> Iterator[_Reading]:
@@ -167,14 +185,11 @@ def _replay(polls: Sequence[LogPoll]) -> Iterator[_Reading]:
 
 
 def _aligned(other: _Reading, poll: DisorderedLogPoll) -> LogDiff | None:
-    """Set the entries of ``poll`` beside those that the ``other`` log has in their places."""
-    # The first entry may be out of place itself (2 1 3 4), so try each one as the beginning.
-    starts = sorted(entry.index for entry in poll.entries)
-    tails = (slice_log(other.log, start, other.log[-1].index + 1) for start in starts)
-    alignments = (list(zip(tail, poll.entries, strict=False)) for tail in tails)
-    pairs = max(
-        alignments, key=lambda pairs: sum(expected.index == own.index for expected, own in pairs)
-    )
+    """Set the entries of ``poll`` beside those that the ``other`` log has in their places.
+
+    If 1 2 4 4 5 stands beside 1 2 3 4 5, the row of index 3 shows "entry 4".
+    """
+    pairs = _best_alignment(other.log, poll.entries)
     differs_at = next(
         (expected.index for expected, own in pairs if expected.index != own.index), None
     )
@@ -183,11 +198,28 @@ def _aligned(other: _Reading, poll: DisorderedLogPoll) -> LogDiff | None:
 
     placed = {}
     for expected, own in pairs:
-        contents = excerpt_entry(own.index, own.term, own.digest).digest
+        printed = excerpt_entry(own.index, own.term, own.digest)
+        contents = printed.digest
         if own.index != expected.index:
             contents = f"entry {own.index}: {contents}"
         placed[expected.index] = excerpt_entry(expected.index, own.term, contents)
     return diff_logs(labelled_log(other.poll.node, other.log), (poll.node, placed.get), differs_at)
+
+
+def _best_alignment(
+    expected_log: Sequence[LogEntry], entries: Sequence[LogEntry]
+) -> list[tuple[LogEntry, LogEntry]]:
+    """Return the pairs (expected entry, actual entry) in which the most indexes agree."""
+    # The first entry may be out of place itself (2 1 3 4), so try each one as the beginning.
+    alignments = []
+    for start in sorted(entry.index for entry in entries):
+        tail = slice_log(expected_log, start, expected_log[-1].index + 1)
+        alignments.append(list(zip(tail, entries, strict=False)))
+    return max(alignments, key=_count_equal_indexes)
+
+
+def _count_equal_indexes(pairs: Sequence[tuple[LogEntry, LogEntry]]) -> int:
+    return sum(expected.index == actual.index for expected, actual in pairs)
 
 
 def _witness(poll: LogPoll | DisorderedLogPoll, entries: Sequence[LogEntry]) -> PollWitness | None:

@@ -50,20 +50,20 @@ class _LogView:
 
     Attributes:
         stable: The entries that did not change.
-        is_complete: Whether the log ended with them all the time, and so had no other entries.
-        commit_index: The node's commit index before the earlier reading.
-        status: Its status before this one.
-        is_current: False if the log may be about to be overwritten, so that the node's commit index
-            may refer to other entries.
+        stable_reaches_end: Whether the log ended with them all the time.
+        earlier_commit_index: The node's commit index before the earlier reading.
+        status: Its status just before this reading.
+        commit_index_applies: False if the log may be about to be overwritten, so that the node's
+            commit index may refer to other entries.
         leader_term: The term that the node led meanwhile, if it is known to have led.
     """
 
     poll: LogPoll
     stable: Sequence[LogEntry]
-    is_complete: bool
-    commit_index: int | None
+    stable_reaches_end: bool
+    earlier_commit_index: int | None
     status: Status
-    is_current: bool
+    commit_index_applies: bool
     leader_term: int | None = None
 
 
@@ -116,8 +116,8 @@ def record_single_logs(
             recorder.record(view)
 
 
-class _Read(NamedTuple):
-    """One poll of a log.
+class _TimedPoll(NamedTuple):
+    """A reading of a log, with its place in time.
 
     Attributes:
         position: Its index in ``Incarnation.polls``.
@@ -135,76 +135,95 @@ class _LogReplay:
     """Rebuilds the log of one node from its differences, and leaves out all before a hole."""
 
     def __init__(self, holes: Container[IndexGap]) -> None:
-        self._all_holes = holes
-        self._holes: list[IndexGap] = []
+        self._holes_of_cluster = holes
+        self._holes_in_log: list[IndexGap] = []
         self._log: list[LogEntry] = []
 
     def _advance(self, poll: LogPoll) -> None:
         self._log = poll.log(self._log)
         start, stop = poll.kept
-        self._holes = [
-            (before, after) for before, after in self._holes if start <= before and after < stop
+        self._holes_in_log = [
+            (before, after)
+            for before, after in self._holes_in_log
+            if start <= before and after < stop
         ]
-        self._holes += [gap for gap in index_gaps(poll) if gap in self._all_holes]
+        self._holes_in_log += [gap for gap in index_gaps(poll) if gap in self._holes_of_cluster]
+
+    def _index_after_last_hole(self) -> int:
+        return max((after for _, after in self._holes_in_log), default=0)
 
     def single_views(self, incarnation: Incarnation) -> Iterator[_LogView]:
         """Yield a view of each reading, as if it were atomic."""
-        statuses = [
-            poll.status if isinstance(poll, StatusPoll) else Status() for poll in incarnation.polls
-        ]
-        neighbours = zip([Status(), *statuses], [*statuses[1:], Status()], strict=False)
-        for poll, (before, after) in zip(incarnation.polls, neighbours, strict=True):
+        for position, poll in enumerate(incarnation.polls):
             if isinstance(poll, LogPoll):
                 self._advance(poll)
-                start = max((index for _, index in self._holes), default=0)
+                start = self._index_after_last_hole()
+                before = _status_at(incarnation, position - 1)
+                after = _status_at(incarnation, position + 1)
                 leads = before.role == after.role == LEADER and before.term == after.term
                 yield _LogView(
                     poll=poll,
                     stable=slice_log(self._log, start, _end_index(poll)),
-                    is_complete=True,
-                    commit_index=before.commit_index,
+                    stable_reaches_end=True,
+                    earlier_commit_index=before.commit_index,
                     status=before,
-                    is_current=True,
+                    commit_index_applies=True,
                     leader_term=before.term if leads else None,
                 )
 
     def views(self, incarnation: Incarnation) -> Iterator[_LogView]:
         """Yield a view of each reading, and one more of the last if the log had settled."""
         status = Status()
-        reads: list[_Read] = []
-        first = 0  # The latest read since which the log has grown for HOLD_NS, once there is one.
+        readings: list[_TimedPoll] = []
+        # The latest reading since which the log has grown for ``HOLD_NS``, once there is one.
+        window_start = 0
         for position, poll in enumerate(incarnation.polls):
             if isinstance(poll, StatusPoll):
                 status = poll.status
                 continue
 
             self._advance(poll)
-            grown_ns = _grown_ns(reads[-1], poll, position, incarnation) if reads else 0
-            reads.append(_Read(position, poll, status, grown_ns))
-            while first + 1 < len(reads) and grown_ns - reads[first + 1].grown_ns >= HOLD_NS:
-                first += 1
+            grown_ns = _grown_ns(readings[-1], poll, position, incarnation) if readings else 0
+            readings.append(_TimedPoll(position, poll, status, grown_ns))
+            while (
+                window_start + 1 < len(readings)
+                and grown_ns - readings[window_start + 1].grown_ns >= HOLD_NS
+            ):
+                window_start += 1
 
-            has_kept_growing = bool(poll.added) and grown_ns - reads[first].grown_ns >= HOLD_NS
+            has_kept_growing = (
+                bool(poll.added) and grown_ns - readings[window_start].grown_ns >= HOLD_NS
+            )
             # A single reading has no stable part, so without growth it shows only its entries.
-            compared = reads[first:] if has_kept_growing else reads[-1:]
+            compared = readings[window_start:] if has_kept_growing else readings[-1:]
             yield self._view(compared, is_settled=False)
 
-        settled = [k for k, read in enumerate(reads) if incarnation.is_settled_from(read.position)]
-        if settled:
-            led = (claim.term for claim in leader_claims(incarnation) if claim.streak.is_settled)
-            view = self._view(reads[settled[-1] :], is_settled=True)
-            yield replace(view, leader_term=next(led, None))
+        if settled_view := self._settled_view(readings, incarnation):
+            yield settled_view
 
-    def _view(self, reads: Sequence[_Read], *, is_settled: bool) -> _LogView:
-        """Return the last of ``reads``, with what was the same in all of them."""
-        first, last = reads[0], reads[-1]
+    def _settled_view(
+        self, readings: Sequence[_TimedPoll], incarnation: Incarnation
+    ) -> _LogView | None:
+        """Return what stayed the same during the last seconds, if the run had settled."""
+        settled = [
+            k for k, reading in enumerate(readings) if incarnation.is_settled_from(reading.position)
+        ]
+        if not settled:
+            return None
+        led = (claim.term for claim in leader_claims(incarnation) if claim.streak.is_settled)
+        view = self._view(readings[settled[-1] :], is_settled=True)
+        return replace(view, leader_term=next(led, None))
+
+    def _view(self, readings: Sequence[_TimedPoll], *, is_settled: bool) -> _LogView:
+        """Return the last of ``readings``, with what was the same in all of them."""
+        first, last = readings[0], readings[-1]
         stable: Sequence[LogEntry] = ()
-        if len(reads) > 1:
-            starts, stops = zip(*(read.poll.kept for read in reads[1:]), strict=True)
-            hole_ends = [after for _, after in self._holes]
-            stable = slice_log(self._log, max((*starts, *hole_ends)), min(stops))
-        is_complete = bool(stable) and all(
-            _end_index(read.poll) == stable[-1].index + 1 for read in reads
+        if len(readings) > 1:
+            kept = _kept_by_all(readings[1:])
+            start = max(kept.start, self._index_after_last_hole())
+            stable = slice_log(self._log, start, kept.stop)
+        stable_reaches_end = bool(stable) and all(
+            _end_index(reading.poll) == stable[-1].index + 1 for reading in readings
         )
 
         # Until it has an entry of the node's term, a log may be about to be overwritten.
@@ -212,15 +231,27 @@ class _LogReplay:
         return _LogView(
             poll=last.poll,
             stable=stable,
-            is_complete=is_complete,
-            commit_index=first.status.commit_index,
+            stable_reaches_end=stable_reaches_end,
+            earlier_commit_index=first.status.commit_index,
             status=last.status,
-            is_current=is_settled or not ends_in_older_term,
+            commit_index_applies=is_settled or not ends_in_older_term,
         )
 
 
-def _grown_ns(previous: _Read, poll: LogPoll, position: int, incarnation: Incarnation) -> int:
-    """Return ``_Read.grown_ns`` for ``poll``, which is at ``position`` and follows ``previous``."""
+def _status_at(incarnation: Incarnation, position: int) -> Status:
+    """Return the status of the poll at ``position``; an empty one if there is no such status."""
+    poll = incarnation.polls[position] if 0 <= position < len(incarnation.polls) else None
+    return poll.status if isinstance(poll, StatusPoll) else Status()
+
+
+def _kept_by_all(readings: Sequence[_TimedPoll]) -> range:
+    """Return the indexes that each of ``readings`` kept from the reading before it."""
+    starts, stops = zip(*(reading.poll.kept for reading in readings), strict=True)
+    return range(max(starts), min(stops))
+
+
+def _grown_ns(previous: _TimedPoll, poll: LogPoll, position: int, incarnation: Incarnation) -> int:
+    """Return the ``grown_ns`` of ``poll``, which is at ``position`` and follows ``previous``."""
     if _end_index(poll) <= _end_index(previous.poll):
         return previous.grown_ns
     elapsed_ns = incarnation.observed_ns[position] - incarnation.observed_ns[previous.position]
@@ -263,13 +294,15 @@ class _Recorder:
         self._record_order(stable, witness)
         self._check_kept(view, witness)
         self._record_commits(view)
-        if view.is_complete and view.leader_term is not None:
+        if view.stable_reaches_end and view.leader_term is not None:
             self._record_leader_log(view, view.leader_term)
 
     def _record_order(self, stable: Sequence[LogEntry], witness: PollWitness) -> None:
         """Enter each new entry of ``stable`` together with its predecessor."""
         new_count = len(slice_log(stable, self._next_ordered, stable[-1].index + 1))
-        entries = (_known_entry(entry, witness) for entry in stable[-new_count - 1 :])
+        first_new = len(stable) - new_count
+        with_predecessor = stable[max(first_new - 1, 0) :]
+        entries = (_known_entry(entry, witness) for entry in with_predecessor)
         for before, after in pairwise(entries):
             check_entry(self._ledger, after, before)
         self._next_ordered = stable[-1].index + 1
@@ -280,10 +313,9 @@ class _Recorder:
         old = self._leader_ends.get(term)
         self._leader_ends[term] = last = _known_entry(view.stable[-1], ended)
         if old is not None:
-            found = slice_log(view.stable, old.index, old.index + 1)
-            is_compacted = old.index < view.stable[0].index
-            if is_compacted or any(entry.term == old.term for entry in found):
-                return  # A log that has only grown lacks nothing that it had.
+            if _has_kept(view.stable, old):
+                # The ledger has the earlier, shorter log, which lacks all that this one lacks.
+                return
             explanation = f"{ended.node} dropped its {old} while it led term {term}"
             self._ledger.violations.report(
                 Invariant.LEADER_APPEND_ONLY, explanation, old.witness, ended
@@ -291,9 +323,11 @@ class _Recorder:
         self._ledger.record_leader_log(term, last, ended)
 
     def _record_commits(self, view: _LogView) -> None:
-        stable, commit_index = view.stable, view.commit_index
+        stable, commit_index = view.stable, view.earlier_commit_index
         # A commit index beyond the log is that of a snapshot, which may be about to replace it.
-        if commit_index is None or commit_index >= _end_index(view.poll) or not view.is_current:
+        if commit_index is None or commit_index >= _end_index(view.poll):
+            return
+        if not view.commit_index_applies:
             return
         committed = slice_log(stable, 0, commit_index + 1)
         if not committed:
@@ -350,6 +384,13 @@ class _Recorder:
         )
 
 
+def _has_kept(stable: Sequence[LogEntry], old: KnownEntry) -> bool:
+    """Return whether a log still has the entry ``old``, or has compacted it."""
+    is_compacted = old.index < stable[0].index
+    found = slice_log(stable, old.index, old.index + 1)
+    return is_compacted or any(entry.term == old.term for entry in found)
+
+
 def _first_replaced(committed: Sequence[LogEntry], stable: Sequence[LogEntry]) -> LogEntry | None:
     """Return the first of the ``committed`` entries in whose place ``stable`` has another."""
     old_entries = slice_log(committed, stable[0].index, stable[-1].index + 1)
@@ -364,7 +405,7 @@ def _first_replaced(committed: Sequence[LogEntry], stable: Sequence[LogEntry]) -
 def _first_truncated(committed: Sequence[LogEntry], view: _LogView) -> LogEntry | None:
     """Return the first ``committed`` entry beyond the log, if the commit index still covers all."""
     log_end, committed_end = view.stable[-1].index, committed[-1].index
-    if view.is_complete and log_end < committed_end <= (view.status.commit_index or 0):
+    if view.stable_reaches_end and log_end < committed_end <= (view.status.commit_index or 0):
         return slice_log(committed, log_end + 1, committed_end + 1)[0]
     return None
 
@@ -377,7 +418,8 @@ def labelled_log(label: str, log: Iterable[LogEntry]) -> LabelledLog:
 
 def _end_index(poll: LogPoll) -> int:
     """Return the index after the last one of the log that ``poll`` read."""
-    return poll.added[-1].index + 1 if poll.added else poll.kept[1]
+    _, kept_until = poll.kept
+    return poll.added[-1].index + 1 if poll.added else kept_until
 
 
 def index_gaps(poll: LogPoll) -> Iterator[IndexGap]:

@@ -13,18 +13,16 @@ has the details. The facts go into a ``Ledger``, which reports those that contra
 
 from __future__ import annotations
 
-from collections import deque
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, replace
 from functools import partial
 from itertools import chain, combinations, takewhile
-from typing import TypeAlias
+from typing import Final, TypeAlias
 
 from hearsay.checker.raft.ledger import Ledger
 from hearsay.checker.raft.polls.streaks import (
     HOLD_NS,
     LONG_HOLD_NS,
-    POLLS_MIN,
     SHORT_HOLD_NS,
     STALL_MAX_NS,
     Incarnation,
@@ -37,6 +35,9 @@ from hearsay.checker.raft.polls.streaks import (
 from hearsay.checker.raft.violations import Invariant, Violations
 from hearsay.histories.cluster.poll import LEADER, Status
 
+_DIVERGED_INDEXES_MIN: Final = 3
+"""Two nodes that keep applying entries must differ at this many indexes in a row; a guess."""
+
 _States: TypeAlias = dict[int, list[Streak]]
 """For each applied index of one node, the streaks in which it showed a digest at that index."""
 
@@ -46,16 +47,17 @@ class LeaderClaim:
     """A ``streak`` in which a node said that it led ``term``; it led that term or a later one.
 
     Attributes:
-        is_certain: True if it was that very term.
+        is_term_exact: True if it certainly led that very term.
         next_term: The term that the node showed next in the same incarnation, if any.
-        after_ns: When the node was last seen to be something else, or else when ``streak`` began.
+        elected_after_ns: When the node was last seen to be something else, or else when ``streak``
+            began.
     """
 
     term: int
     streak: Streak
-    is_certain: bool
+    is_term_exact: bool
     next_term: int | None
-    after_ns: int
+    elected_after_ns: int
 
 
 def leader_claims(incarnation: Incarnation) -> Iterator[LeaderClaim]:
@@ -65,43 +67,65 @@ def leader_claims(incarnation: Incarnation) -> Iterator[LeaderClaim]:
     an old term: etcd, for one, reports the term of the entry that it applied last.
     """
     streaks = list(incarnation.streaks(lambda status: (status.term, status.role)))
-    # The padding gives the first and the last streak a neighbour: streak k is ``leads[k + 1]``.
-    leads = [False, *(streak.status.role == LEADER for streak in streaks), False]
     term_streaks = incarnation.streaks(lambda status: status.term)
     settled_terms = [streak.status.term for streak in term_streaks if streak.is_settled]
 
     for k, streak in enumerate(streaks):
-        led_before, leads_now, leads_next = leads[k : k + 3]
         term = streak.status.term
-        if term is None or not leads_now or not streak.held_for(HOLD_NS):
+        if term is None or not _leads(streak) or not streak.held_for(HOLD_NS):
             continue
-
-        # Without indexes a node cannot show progress, so only time can rule out a stall.
-        is_long = progress_index(streak.status) is None and streak.held_for(LONG_HOLD_NS)
-        outlasts_stall = is_long and incarnation.without_faults_ns(streak) >= STALL_MAX_NS
-
-        # After "leader, term 1", the answer "leader, term 2" may come from a deposed leader.
-        if led_before and not (streak.is_settled or outlasts_stall):
-            continue
-
-        # So may "leader, term 3" after "candidate, term 2", if it won term 2 between the polls.
-        before = streaks[k - 1].polls[-1] if k > 0 else streak.polls[0]
-        if _may_have_led(before.status, term) and not (streak.is_certain() or is_long):
+        previous = streaks[k - 1] if k > 0 else None
+        following = streaks[k + 1] if k + 1 < len(streaks) else None
+        if _role_may_lag(incarnation, streak, term, previous):
             continue
 
         # The role is real, but the term may lag: "leader, term 1" may turn into "leader, term 2".
         # Terms only rise, so a node that ends the run in a term has not led a later one.
-        is_certain = (
-            outlasts_stall or term in settled_terms or (streak.is_certain() and not leads_next)
+        is_term_exact = (
+            _outlasts_any_stall(incarnation, streak)
+            or term in settled_terms
+            or (streak.is_certain() and not _leads(following))
         )
         later_terms = (later.status.term for later in streaks[k:] if later.status.term != term)
         yield LeaderClaim(
             term,
             streak,
-            is_certain=is_certain,
+            is_term_exact=is_term_exact,
             next_term=next(later_terms, None),
-            after_ns=before.requested,
+            elected_after_ns=previous.polls[-1].requested if previous else streak.began_ns,
         )
+
+
+def _leads(streak: Streak | None) -> bool:
+    return streak is not None and streak.status.role == LEADER
+
+
+def _role_may_lag(
+    incarnation: Incarnation, streak: Streak, term: int, previous: Streak | None
+) -> bool:
+    """Return whether "leader, ``term``" may come from a deposed leader of an earlier term."""
+    if previous is None:
+        return False
+
+    # It showed "leader, term 1", and now "leader, term 2".
+    if _leads(previous) and not (streak.is_settled or _outlasts_any_stall(incarnation, streak)):
+        return True
+
+    # It showed "candidate, term 2", and now "leader, term 3": it may have won term 2 in between.
+    outlasts_lag = streak.is_certain() or _is_long_without_indexes(streak)
+    return _may_have_led(previous.status, term) and not outlasts_lag
+
+
+def _is_long_without_indexes(streak: Streak) -> bool:
+    """Return whether ``streak`` is long, and its node has no indexes to show progress with."""
+    return progress_index(streak.status) is None and streak.held_for(LONG_HOLD_NS)
+
+
+def _outlasts_any_stall(incarnation: Incarnation, streak: Streak) -> bool:
+    """Return whether time alone rules out a stall, as it must for a node without indexes."""
+    return (
+        _is_long_without_indexes(streak) and incarnation.without_faults_ns(streak) >= STALL_MAX_NS
+    )
 
 
 def _may_have_led(before: Status, term: int) -> bool:
@@ -125,7 +149,7 @@ def record_leaders(incarnations: Sequence[Incarnation], ledger: Ledger) -> None:
     for term in sorted({claim.term for claim in all_claims}, reverse=True):
         rivals = sorted((claim for claim in all_claims if claim.term == term), key=_claim_start_ns)
         certain = [
-            rival for rival in rivals if rival.is_certain or _has_no_other_term(rival, leaders)
+            rival for rival in rivals if rival.is_term_exact or _has_no_other_term(rival, leaders)
         ]
         if not certain:
             continue
@@ -134,7 +158,9 @@ def record_leaders(incarnations: Sequence[Incarnation], ledger: Ledger) -> None:
         # An uncertain claim counts, too, if it began well before the first certain leader was
         # elected. Its node cannot have led a later term before this term had its leader.
         earlier = (
-            rival for rival in rivals if _claim_start_ns(rival) + HOLD_NS <= certain[0].after_ns
+            rival
+            for rival in rivals
+            if _claim_start_ns(rival) + HOLD_NS <= certain[0].elected_after_ns
         )
         for claim in (*earlier, *certain):
             ledger.record_leader(term, claim.streak.witness(f"led term {term}"))
@@ -148,7 +174,7 @@ def _nodes_with_term_and_role(incarnations: Sequence[Incarnation]) -> set[str]:
 
 
 def _claim_start_ns(claim: LeaderClaim) -> int:
-    return claim.streak.polls[0].requested
+    return claim.streak.began_ns
 
 
 def _has_no_other_term(claim: LeaderClaim, leaders: dict[int, str]) -> bool:
@@ -157,10 +183,11 @@ def _has_no_other_term(claim: LeaderClaim, leaders: dict[int, str]) -> bool:
     Suppose that n1 shows "leader, term 1" and next "follower, term 2". It led term 1 or term 2. If
     ``leaders`` says that n2 led term 2, then n1 led term 1.
     """
+    if claim.next_term is None or claim.next_term <= claim.term:
+        return False
     node = claim.streak.polls[0].node
-    last = claim.next_term or 0
-    terms = range(claim.term + 1, last + 1)
-    return bool(terms) and all(leaders.get(term, node) != node for term in terms)
+    later_terms = range(claim.term + 1, claim.next_term + 1)
+    return all(term in leaders and leaders[term] != node for term in later_terms)
 
 
 def record_states(incarnations: Sequence[Incarnation], ledger: Ledger) -> None:
@@ -188,23 +215,23 @@ def _states_by_index(incarnation: Incarnation) -> _States:
     therefore also counts as settled if it lies well inside the time of the node's last digest.
     """
     states: _States = {}
-    last_digest = deque(incarnation.streaks(lambda status: status.digest), maxlen=1)
+    digest_streaks = list(incarnation.streaks(lambda status: status.digest))
     for streak in incarnation.streaks(lambda status: (status.applied_index, status.digest)):
         index = streak.status.applied_index
         if index and has_committed_state(streak.status):
             is_settled = streak.is_settled or _is_well_inside(
-                streak, last_digest[0], incarnation.healed_ns
+                streak, digest_streaks[-1], incarnation.healed_ns
             )
             states.setdefault(index, []).append(replace(streak, is_settled=is_settled))
     return states
 
 
-def _is_well_inside(streak: Streak, whole: Streak, healed_ns: int) -> bool:
-    """Return whether ``whole`` went on for long before and after ``streak``, without a fault."""
+def _is_well_inside(streak: Streak, outer: Streak, healed_ns: int) -> bool:
+    """Return whether ``outer`` went on for long before and after ``streak``, without a fault."""
     return (
-        streak.polls[0].requested >= healed_ns
-        and whole.observed_ns[0] + LONG_HOLD_NS <= streak.observed_ns[0]
-        and streak.observed_ns[0] + LONG_HOLD_NS <= whole.observed_ns[-1]
+        streak.began_ns >= healed_ns
+        and outer.observed_ns[0] + LONG_HOLD_NS <= streak.observed_ns[0]
+        and streak.observed_ns[0] + LONG_HOLD_NS <= outer.observed_ns[-1]
     )
 
 
@@ -246,17 +273,17 @@ def _start_of_divergence(
         return all(
             len(indexes_by_digest[streak.status.digest]) == 1
             and streak.held_for(SHORT_HOLD_NS)
-            and streak.polls[0].requested >= healed_ns
+            and streak.began_ns >= healed_ns
             for streak in (*one[index], *other[index])
         )
 
     diverged = [index for index in takewhile(differ, common) if is_steady(index)]
-    if len(diverged) < POLLS_MIN:
+    if len(diverged) < _DIVERGED_INDEXES_MIN:
         return None
 
     highest, lowest = diverged[0], diverged[-1]
-    are_consecutive = highest - lowest < len(diverged)
-    lasted_ns = one[highest][0].polls[0].requested - one[lowest][0].polls[0].requested
+    are_consecutive = highest - lowest + 1 == len(diverged)
+    lasted_ns = one[highest][0].began_ns - one[lowest][0].began_ns
     return lowest if are_consecutive and lasted_ns >= LONG_HOLD_NS else None
 
 
@@ -280,8 +307,8 @@ def check_terms(
     floor: _TermFloor | None = None
     for incarnation in incarnations:
         all_claims = list(leader_claims(incarnation))
-        led = {claim.term: claim.streak for claim in all_claims}
-        certain = {claim.term: claim.streak for claim in all_claims if claim.is_certain}
+        claimed = {claim.term: claim.streak for claim in all_claims}
+        certainly_led = {claim.term: claim.streak for claim in all_claims if claim.is_term_exact}
 
         for streak in incarnation.streaks(lambda status: status.term):
             term = streak.status.term
@@ -293,36 +320,36 @@ def check_terms(
                 floor = None
 
             if floor and term < floor.term:
-                witness = _regression_witness(incarnation, certain, streak, floor)
+                witness = _regression_witness(incarnation, certainly_led, streak, floor)
                 if witness:
                     _report_regression(term, floor, witness, violations)
                 continue
 
             if floor:
                 violations.checked.add(Invariant.TERMS)
-            if term in led:
-                floor = _TermFloor(term, was_leader=True, streak=led[term])
+            if term in claimed:
+                floor = _TermFloor(term, was_leader=True, streak=claimed[term])
             elif _has_committed(streak):
                 floor = _TermFloor(term, was_leader=False, streak=streak)
 
 
 def _regression_witness(
-    incarnation: Incarnation, led: dict[int, Streak], lower: Streak, floor: _TermFloor
+    incarnation: Incarnation, certainly_led: dict[int, Streak], lower: Streak, floor: _TermFloor
 ) -> PollWitness | None:
     """Return the proof that a node was really in the term of ``lower``, or ``None``.
 
     A correct node shows term 0 or old terms, too, while it reads its disk. So we look for three
-    things that such a node never does. ``led`` has the terms that the node certainly led in this
-    incarnation.
+    things that such a node never does. ``certainly_led`` has the streak of each term that the
+    node certainly led in this incarnation.
     """
     term = lower.status.term
 
     # 1. It leads the old term.
-    if term in led and lower.polls[0].requested <= led[term].polls[0].requested:
-        return led[term].witness(f"led term {term}")
+    if term in certainly_led and lower.began_ns <= certainly_led[term].began_ns:
+        return certainly_led[term].witness(f"led term {term}")
 
     # 2. It led term 5, takes part in term 4 after a restart, and then wins term 5 a second time.
-    reelection = led.get(floor.term) if floor.was_leader else None
+    reelection = certainly_led.get(floor.term) if floor.was_leader else None
     if (
         reelection is not None
         and reelection.polls[0].incarnation != floor.streak.polls[0].incarnation
@@ -332,12 +359,19 @@ def _regression_witness(
         return lower.witness(f"was in term {term}, and then won term {floor.term} once more")
 
     # 3. It stays in the old term, although it has replayed its log.
-    has_caught_up = partial(_has_caught_up, term, floor.streak.status)
-    for streak in incarnation.streaks(has_caught_up):
-        first = streak.polls[0]
-        if has_caught_up(first.status) and first in lower.polls and streak.is_certain():
+    for streak in _caught_up_streaks(incarnation, term, floor.streak.status):
+        if streak.polls[0] in lower.polls and streak.is_certain():
             return streak.witness(f"stayed in term {term}")
     return None
+
+
+def _caught_up_streaks(
+    incarnation: Incarnation, term: int | None, before: Status
+) -> Iterator[Streak]:
+    """Yield each streak of polls for which ``_has_caught_up`` holds."""
+    for streak in incarnation.streaks(partial(_has_caught_up, term, before)):
+        if _has_caught_up(term, before, streak.status):
+            yield streak
 
 
 def _has_caught_up(term: int | None, before: Status, status: Status) -> bool:

@@ -8,7 +8,7 @@ facts are taken only from answers that stayed the same for a while.
 from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
-from itertools import chain, product
+from itertools import chain
 from typing import Final, NamedTuple
 
 from hearsay.base.units import SECOND
@@ -39,7 +39,7 @@ from hearsay.histories.cluster.poll import (
 from hearsay.histories.op import FOREVER
 
 FINAL_POLLING_MAX_NS: Final = 10 * SECOND
-"""Nodes are polled for at most this long after a run, while there are ``SuspectedViolations``."""
+"""Nodes with ``SuspectedViolations`` are polled for at most this long after a run; a guess."""
 
 
 def record_polls(
@@ -59,16 +59,16 @@ def record_polls(
     all_incarnations = list(chain.from_iterable(by_node.values()))
     # The gaps between indexes at which a log may have left out entries.
     holes = holes_in(by_node)
-    losses = {node: _fault_times(_data_losses(node, events)) for node in by_node}
+    data_loss_times = {node: _data_loss_times(node, events) for node in by_node}
 
     _check_malformed_logs(polls, holes, events, ledger.violations)
-    _record_single_polls(by_node, holes, losses, ledger)
+    _record_single_polls(by_node, holes, data_loss_times, ledger)
 
     # The other facts come from answers that stayed the same over many polls.
     record_leaders(all_incarnations, ledger)
     record_states([incarnations[-1] for incarnations in by_node.values()], ledger)
     for node, incarnations in by_node.items():
-        check_terms(incarnations, losses[node], ledger.violations)
+        check_terms(incarnations, data_loss_times[node], ledger.violations)
         record_logs(incarnations, holes, ledger)
     ledger.finish()
 
@@ -85,7 +85,11 @@ class _LatestLog(NamedTuple):
 
 
 class SuspectedViolations:
-    """Is true while the latest polls look like a violation; more polls may show a mere stall."""
+    """Watches the polls as they arrive, for answers that look like a violation.
+
+    The harness goes on polling after a run while ``exist()`` is true, because only a contradiction
+    that lasts is a proof: it may come from a mere stall.
+    """
 
     def __init__(self) -> None:
         self._latest: dict[str, Status] = {}
@@ -116,7 +120,7 @@ class SuspectedViolations:
         commit_index = self._latest.get(node, Status()).commit_index or 0
         self._logs[node] = _LatestLog(log, commit_index)
 
-    def __bool__(self) -> bool:
+    def exist(self) -> bool:
         return self._statuses_conflict() or self._logs_conflict()
 
     def _statuses_conflict(self) -> bool:
@@ -133,13 +137,15 @@ class SuspectedViolations:
 
     def _logs_conflict(self) -> bool:
         """Return whether a log lacks a commit that it should have, or contradicts one."""
-        for (node, own), other in product(self._logs.items(), self._logs.values()):
+        logs = self._logs.values()
+        for node, own in self._logs.items():
             # A leader must have the commits of every node, and a follower only its own.
-            is_leader = self._latest.get(node, Status()).role == LEADER
-            required_index = other.commit_index if is_leader else own.commit_index
+            required_index = own.commit_index
+            if self._latest.get(node, Status()).role == LEADER:
+                required_index = max(other.commit_index for other in logs)
             if own.entries and own.entries[-1].index < required_index:
                 return True
-            if _last_common_commit_differs(own, other):
+            if any(_last_common_commit_differs(own, other) for other in logs):
                 return True
         return False
 
@@ -161,8 +167,10 @@ def _check_malformed_logs(
             logs.setdefault(poll.node, []).append(poll)
     check_gaps(holes, logs, violations)
 
-    # If all logs are disordered alike, the run has ended with an error in the method ``log``.
-    if not any(isinstance(event, Note) and event.topic == "user-error" for event in events):
+    # If every node's log was disordered in the same way, the harness has blamed the user's method
+    # ``log``, and noted a user error.  Then the disorder is no violation.
+    has_user_error = any(isinstance(e, Note) and e.topic == "user-error" for e in events)
+    if not has_user_error:
         disordered = [poll for poll in polls if isinstance(poll, DisorderedLogPoll)]
         check_order(disordered, logs, violations)
 
@@ -170,7 +178,7 @@ def _check_malformed_logs(
 def _record_single_polls(
     by_node: Mapping[str, Sequence[Incarnation]],
     holes: set[IndexGap],
-    losses: Mapping[str, Sequence[range]],
+    data_loss_times: Mapping[str, Sequence[range]],
     ledger: Ledger,
 ) -> None:
     """Enter the atomic statuses in ``ledger``, and warn of contradictions among all polls."""
@@ -178,8 +186,8 @@ def _record_single_polls(
     unproven = Ledger(Violations(), dict(ledger.leaders))
     for node, incarnations in by_node.items():
         statuses = [poll for incarnation in incarnations for poll in incarnation.statuses]
-        record_atomic_statuses(statuses, losses[node], ledger)
-        record_all_statuses(statuses, losses[node], unproven)
+        record_atomic_statuses(statuses, data_loss_times[node], ledger)
+        record_all_statuses(statuses, data_loss_times[node], unproven)
         record_single_logs(incarnations, holes, unproven)
     unproven.finish()
     ledger.violations.unproven += unproven.violations.anomalies()
@@ -191,8 +199,8 @@ def _fault_times(events: Sequence[Event]) -> list[range]:
     return [range(e.time, ends.get(e.fault, FOREVER)) for e in events if isinstance(e, FaultBegan)]
 
 
-def _data_losses(node: str, events: Sequence[Event]) -> list[Event]:
-    """Return the events of the faults that may have taken durable data from ``node``.
+def _data_loss_times(node: str, events: Sequence[Event]) -> list[range]:
+    """Return the times of the faults that may have taken durable data from ``node``.
 
     A user's own kind of fault may do anything, and a node that was removed may join as a new one.
     """
@@ -203,4 +211,5 @@ def _data_losses(node: str, events: Sequence[Event]) -> list[Event]:
         and (may_lose_data(event.kind) or Effect.CHANGES_MEMBERS in effects_of(event.kind))
         and (node in event.nodes or not event.nodes)
     }
-    return [e for e in events if isinstance(e, FaultBegan | FaultEnded) and e.fault in faults]
+    fault_events = (event for event in events if isinstance(event, FaultBegan | FaultEnded))
+    return _fault_times([event for event in fault_events if event.fault in faults])

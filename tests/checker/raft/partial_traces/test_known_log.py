@@ -54,10 +54,10 @@ def log_after(steps: str) -> KnownLog:
         (f"{TWO}, install 5, restart", "", "up to 5"),
         ("install 5 1", "5/1", "up to 5"),
         # A commit may show that a snapshot has changed the log without an event.
-        (f"{TWO}, confirm 1 1, confirm 1", "1/1 2/1", "at 2"),
-        ("append 1 1, append 2, confirm 2 2", "1/1 2/None", "at 2"),
-        (f"{TWO}, confirm 2 2", "2/2", "at 2"),
-        (f"{TWO}, confirm 5 1, restart", "1/1 2/1", "up to 5"),
+        (f"{TWO}, reconcile_with 1 1, reconcile_with 1", "1/1 2/1", "at 2"),
+        ("append 1 1, append 2, reconcile_with 2 2", "1/1 2/None", "at 2"),
+        (f"{TWO}, reconcile_with 2 2", "2/2", "at 2"),
+        (f"{TWO}, reconcile_with 5 1, restart", "1/1 2/1", "up to 5"),
     ],
 )
 def test_the_certain_entries_and_the_end_of_a_log(steps: str, entries: str, end: str) -> None:
@@ -65,7 +65,7 @@ def test_the_certain_entries_and_the_end_of_a_log(steps: str, entries: str, end:
     certain = filter(None, map(log.get, range(9)))
     assert " ".join(f"{entry.index}/{entry.term}" for entry in certain) == entries
 
-    last = log.last(HERE)
+    last = log.upper_bound(HERE)
     assert log.certain_last() in (None, last)
     how = "at" if log.certain_last() else "up to"
     assert (f"{how} {last.index}" if last else "unknown") == end
@@ -73,5 +73,7 @@ def test_the_certain_entries_and_the_end_of_a_log(steps: str, entries: str, end:
 
 def test_a_commit_yields_each_entry_once_and_none_before_a_gap() -> None:
     log = log_after(f"{TWO}, append 3 1, append 4 1, append 5 1, append 7 1, append 8 1")
-    yielded = [[entry.index for entry in log.commit(index)] for index in (1, 1, 4, 6, 8, 5)]
+    yielded = [
+        [entry.index for entry in log.take_newly_committed(index)] for index in (1, 1, 4, 6, 8, 5)
+    ]
     assert yielded == [[1], [], [2, 3, 4], [], [7, 8], []]

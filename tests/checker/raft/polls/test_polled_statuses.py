@@ -65,7 +65,9 @@ def test_which_terms_a_node_has_led(polls: Polls, claims: str) -> None:
     """A question mark means that the node may have led a later term instead."""
     statuses = [poll for poll in polls.polls if isinstance(poll, StatusPoll)]
     (incarnation,) = incarnations_of(statuses, [])["n0"]
-    found = (f"{each.term}{'' if each.is_certain else '?'}" for each in leader_claims(incarnation))
+    found = (
+        f"{each.term}{'' if each.is_term_exact else '?'}" for each in leader_claims(incarnation)
+    )
     assert " ".join(found) == claims
 
 
@@ -201,4 +203,4 @@ def test_statuses_that_need_no_further_polls(statuses: list[tuple[str, Status]])
     for node, status in statuses:
         suspected.record_status(node, status)
         suspected.record_log(node, [])
-    assert not suspected
+    assert not suspected.exist()

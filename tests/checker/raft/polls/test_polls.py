@@ -543,10 +543,10 @@ def test_statuses_that_look_wrong_at_the_end_are_in_doubt_until_they_are_right(n
     for poll in BROKEN[name][0].polls:
         assert isinstance(poll, StatusPoll)
         suspected.record_status(poll.node, poll.status)
-    assert suspected
+    assert suspected.exist()
     for node in ("n0", "n1"):
         suspected.record_status(node, Status(term=9, role="follower", applied_index=8, digest="c"))
-    assert not suspected
+    assert not suspected.exist()
 
 
 @pytest.mark.parametrize(
@@ -570,7 +570,7 @@ def test_logs_that_look_wrong_at_the_end_are_in_doubt(
     ):
         suspected.record_status(node, status)
         suspected.record_log(node, [*map(_entry, entries.split())])
-    assert bool(suspected) == is_in_doubt
+    assert suspected.exist() == is_in_doubt
 
 
 def test_the_time_that_every_answer_takes_counts_towards_rest() -> None:
