@@ -10,8 +10,11 @@ reads saw.
 
 A delete writes nil, so each read of nil is such a read. A delete may also leave a choice of its
 own: in most databases it does nothing if it finds no row, and then it conflicts with nobody. Such
-an *idle* delete is just a read of nil. A delete is certainly not idle if its transaction read a
-value there, and it may be left out if its transaction read nil. Otherwise it is *blind*.
+an *idle* delete is just a read of nil.  There are three cases:
+
+- Its transaction first read a value there.  The delete is a write.
+- Its transaction first read nil.  The delete is idle, unless another transaction saw it.
+- Its transaction did not read the key.  The delete is *blind*, and either may be true.
 
 In the code, a *step* is a micro-operation, which is one read or write inside a transaction. A
 *version* is a number for one value of one key, so equal writes share a version until
@@ -22,19 +25,19 @@ from __future__ import annotations
 
 from bisect import bisect, bisect_left
 from collections import Counter
-from collections.abc import Callable, Iterator, Mapping
+from collections.abc import Callable, Iterable, Iterator, Mapping
 from dataclasses import dataclass, replace
 from typing import Final, NamedTuple, TypeAlias
 
 import numpy as np
 
-from hearsay.checker.transactions.common_jit import INTERNAL
+from hearsay.checker.transactions.common_jit import INITIAL_STATE, INTERNAL
 from hearsay.checker.transactions.inference.base import Inferred
-from hearsay.histories.columns.columns import Int32s, Int64s
+from hearsay.histories.columns.columns import Bools, Int32s, Int64s
 from hearsay.histories.columns.txn_columns import FAILED, NO_VERSION, OK, READ, WRITE, TxnColumns
 
 _CANDIDATES_PER_SIDE_MAX: Final = 64
-"""A limit on the candidate writes of a read, when many writes wrote the same value.
+"""A limit on the candidate writes of a read, when many writes wrote the same value; a guess.
 
 For a register, the search tries this many writes that completed before the read did, and as many
 that completed after it. For a list, it tries the same total: twice this many appends.
@@ -43,14 +46,17 @@ that completed after it. For a list, it tries the same total: twice this many ap
 INITIAL_WRITER: Final = -1
 """The pseudo-writer of the initial state, which a read of the initial value may have seen."""
 _UNDECIDED: Final = -2
-EFFECTIVE: Final = -3
-"""The decision that a blind delete was a write; any other names the write whose nil it found."""
+DELETE_WROTE: Final = -3
+"""The decision that a blind delete found a row and removed it."""
+
+_NO_DELETE: Final = -1
+"""In ``Ambiguity.governing_delete``: the step counts whichever deletes were idle."""
 
 Decisions: TypeAlias = Mapping[int, int]
 """Decisions about which write a read saw, where several wrote the same value.
 
-The key is an index into ``Ambiguity.choices``; the value is the write (a micro-operation), or
-``INITIAL_WRITER``. For a blind delete it may also be ``EFFECTIVE``.
+The key is the number of a choice (see ``Ambiguity``); the value is the write (a step), or
+``INITIAL_WRITER``.  For a blind delete it is ``DELETE_WROTE``, or the write whose nil it found.
 """
 
 
@@ -60,36 +66,35 @@ class Ambiguity:
 
     Each open question "which write was it?" is a *choice*. For a register, each read has its own
     choice. For a list, "who appended the second 5?" is one choice for all reads, because they must
-    agree on the order of appends. The arrays ``seen_index``, ``read`` and ``choice`` have one
-    element for each time that a read saw such a value.
+    agree on the order of appends.  A *sighting* is one time that a read saw such a value.
 
     Attributes:
         columns: The history.
-        writer: The micro-operation that wrote each version (a value of a key), or -1. The entries
-            of values that were written more than once do not matter.
-        seen_index: The index of the value in ``columns.seen``.
-        read: The micro-operation that read the value.
-        choice: The number of the choice that decides who wrote the value.
-        choices: The candidate writes (micro-operations) for each choice, the likeliest first.
-        is_complete: True if no possible writer was left out of ``choices``.
+        writer: The step that wrote each version, or -1. The entries of values that were written
+            more than once do not matter.
+        seen_index: For each sighting, the index of the value in ``columns.seen``.
+        step_of_sighting: The step that read the value.
+        choice_of_sighting: The number of the choice that decides who wrote the value.
+        candidates_of_choice: The writes (steps) that each choice is between, the likeliest first.
+        is_complete: True if no possible writer was left out of the candidates.
         is_list_append: True if the writes are appends.
-        txn_of: The transaction of each micro-operation.
-        void_if_idle: For each step that would not count if a delete were idle, that delete; else
-            -1. These are the transaction's steps on that key, from its first write on.
-        blind: Maps the choice of each blind delete to that delete.
+        txn_of: The transaction of each step.
+        governing_delete: For each step that would not count if a delete were idle, that delete.  A
+            delete governs its transaction's steps on its key, from the first write on.
+        blind_delete_of_choice: The delete of each choice that is about a blind delete.
     """
 
     columns: TxnColumns
     writer: Int32s
     seen_index: Int64s
-    read: Int64s
-    choice: Int64s
-    choices: tuple[tuple[int, ...], ...]
+    step_of_sighting: Int64s
+    choice_of_sighting: Int64s
+    candidates_of_choice: tuple[tuple[int, ...], ...]
     is_complete: bool
     is_list_append: bool
     txn_of: Int32s
-    void_if_idle: Int64s
-    blind: Mapping[int, int]
+    governing_delete: Int64s
+    blind_delete_of_choice: Mapping[int, int]
 
     def search(self, is_valid: Callable[[Decisions], bool], decided: Decisions) -> Decisions | None:
         """Decide which write each ambiguous read saw, so that ``is_valid`` accepts the result.
@@ -100,10 +105,10 @@ class Ambiguity:
         """
         guesses: list[tuple[int, int]] = []  # The likeliest write for each undecided choice.
         used = set(decided.values())
-        for i in range(len(self.choices)):
-            if i not in decided:
-                likeliest = self._available(i, used)[0]
-                guesses.append((i, likeliest))
+        for choice in range(len(self.candidates_of_choice)):
+            if choice not in decided:
+                likeliest = self._available(choice, used)[0]
+                guesses.append((choice, likeliest))
                 used.add(likeliest)
 
         def with_guesses(count: int) -> Decisions:
@@ -118,20 +123,20 @@ class Ambiguity:
         # the first three but not with four, ``first_bad`` is 3, the index of the fourth.
         counts = range(1, len(guesses))
         first_bad = bisect_left(counts, True, key=lambda count: not is_valid(with_guesses(count)))
-        i, _ = guesses[first_bad]
-        for writer in self._available(i, set(decided.values())):
-            if (found := self.search(is_valid, {**decided, i: writer})) is not None:
+        choice, _ = guesses[first_bad]
+        for writer in self._available(choice, set(decided.values())):
+            if (found := self.search(is_valid, {**decided, choice: writer})) is not None:
                 return found
         return None
 
-    def _available(self, i: int, used: set[int]) -> tuple[int, ...]:
+    def _available(self, choice: int, used: set[int]) -> tuple[int, ...]:
         """Return the writes that may be the source of a value that was read, the likeliest first.
 
-        For a register, these are all of ``self.choices[i]``. For a list such as [5 5], each 5
+        For a register, these are all of its candidates. For a list such as [5 5], each 5
         needs its own append, so the appends that are already taken (``used``) are left out. If all
         are taken, return only the likeliest.
         """
-        writers = self.choices[i]
+        writers = self.candidates_of_choice[choice]
         if not self.is_list_append:
             return writers
         return tuple(writer for writer in writers if writer not in used) or writers[:1]
@@ -142,79 +147,135 @@ class Ambiguity:
         Writes of equal values get distinct version numbers. Reads without a decision in ``decided``
         are left out, and so are deletes that may be idle.
         """
-        columns = self.columns
+        copy = _ResolvedCopy(self, decided)
+        copy.apply_decisions_on_reads()
+        copy.drop_steps_of_idle_deletes()
+        copy.turn_idle_deletes_into_reads()
+        return copy.to_columns()
 
-        # Give each write a version of its own.
-        write_ops = np.flatnonzero(columns.f == WRITE)
-        argument = np.full(len(columns.f), -1, dtype=np.int32)
-        argument[write_ops] = np.arange(len(write_ops))
-        # Values that nobody wrote keep a version, numbered after those that were written.
-        version = np.arange(len(columns.values), dtype=np.int32) + len(write_ops)
-        known = self.writer >= 0
-        version[known] = argument[self.writer[known]]
-        values = [*(columns.values[v] for v in columns.argument[write_ops]), *columns.values]
 
-        # Let each ambiguous read see the version of its chosen write, or leave it out.
-        writers = np.full(len(self.choices), _UNDECIDED)
-        writers[list(decided)] = list(decided.values())
-        chosen = writers[self.choice]
-        seen = version[columns.seen]
-        seen[self.seen_index] = np.where(chosen < 0, -1, argument[np.maximum(chosen, 0)])
-        kept = np.ones(len(columns.f), dtype=np.bool_)
-        kept[self.read[chosen == _UNDECIDED]] = False
+class _ResolvedCopy:
+    """The copy of a history that ``Ambiguity.resolve`` builds, one method after the other.
 
-        # Leave out the steps that depend on a delete which may be idle.
-        counts = np.diff(columns.seen_offset)
-        reads = np.repeat(np.arange(len(counts)), counts)  # The step of each item of ``seen``.
-        f, outcome = columns.f.copy(), columns.outcome.copy()
-        is_seen = kept[reads] & (seen >= 0) & (seen < len(write_ops))
-        effective = self._effective_deletes(decided, reads[is_seen], write_ops[seen[is_seen]])
-        kept &= (self.void_if_idle < 0) | np.isin(self.void_if_idle, effective)
+    Its versions are numbered anew: the n-th write of the history writes version n.  A value that
+    nobody wrote gets its old version plus the number of writes.
+    """
 
-        for choice, delete in self.blind.items():
-            if choice not in decided or kept[delete]:
+    def __init__(self, ambiguity: Ambiguity, decided: Decisions) -> None:
+        self._ambiguity = ambiguity
+        self._decided = decided
+        self._columns = columns = ambiguity.columns
+        step_count = len(columns.f)
+
+        self._all_writes = np.flatnonzero(columns.f == WRITE)
+        self._version_of_write = np.full(step_count, NO_VERSION, dtype=np.int32)
+        self._version_of_write[self._all_writes] = np.arange(len(self._all_writes))
+
+        self._f = columns.f.copy()
+        self._outcome = columns.outcome.copy()
+        self._is_kept = np.ones(step_count, dtype=np.bool_)
+        """For each step, whether the copy has it."""
+        self._seen = self._new_version_of_old()[columns.seen]
+        """As ``TxnColumns.seen``, but an item is ``INITIAL_STATE`` if its read saw no write."""
+        self._step_of_seen = np.repeat(np.arange(step_count), np.diff(columns.seen_offset))
+
+    def _new_version_of_old(self) -> Int32s:
+        writer = self._ambiguity.writer
+        versions = np.arange(len(self._columns.values), dtype=np.int32) + len(self._all_writes)
+        is_written = writer >= 0
+        versions[is_written] = self._version_of_write[writer[is_written]]
+        return versions
+
+    def apply_decisions_on_reads(self) -> None:
+        """Let each ambiguous read see the write that was chosen for it, or else leave it out."""
+        ambiguity = self._ambiguity
+        decision_of_choice = np.full(len(ambiguity.candidates_of_choice), _UNDECIDED)
+        decision_of_choice[list(self._decided)] = list(self._decided.values())
+        decision = decision_of_choice[ambiguity.choice_of_sighting]
+
+        is_undecided = decision == _UNDECIDED
+        names_write = ~is_undecided & (decision != INITIAL_WRITER)
+        versions = np.full(len(decision), INITIAL_STATE)
+        versions[names_write] = self._version_of_write[decision[names_write]]
+        self._seen[ambiguity.seen_index] = versions
+        self._is_kept[ambiguity.step_of_sighting[is_undecided]] = False
+
+    def drop_steps_of_idle_deletes(self) -> None:
+        """Leave out the steps that a delete governs, unless that delete certainly wrote."""
+        governing_delete = self._ambiguity.governing_delete
+        certain_writes = np.append(self._writes_seen_by_others(), self._deletes_decided_to_write())
+        # If a write took effect, so did the delete that governs it, which may be that write itself.
+        deletes_that_wrote = governing_delete[certain_writes]
+        is_ungoverned = governing_delete == _NO_DELETE
+        self._is_kept &= is_ungoverned | np.isin(governing_delete, deletes_that_wrote)
+
+    def _writes_seen_by_others(self) -> Int64s:
+        """Return the writes that a remaining read of another transaction saw."""
+        txn_of = self._ambiguity.txn_of
+        shows_a_write = self._shows_a_value() & (self._seen < len(self._all_writes))
+        reads = self._step_of_seen[shows_a_write]
+        writes = self._all_writes[self._seen[shows_a_write]]
+        seen_by_others: Int64s = writes[txn_of[reads] != txn_of[writes]]
+        return seen_by_others
+
+    def _deletes_decided_to_write(self) -> Int64s:
+        """Return the deletes that wrote according to the decisions on blind deletes."""
+        deletes = []
+        for choice, delete in self._ambiguity.blind_delete_of_choice.items():
+            decision = self._decided.get(choice)
+            if decision == DELETE_WROTE:
+                deletes.append(delete)
+            elif decision is not None and decision != INITIAL_WRITER:
+                deletes.append(decision)  # It found the nil of this other delete, which so wrote.
+        return np.array(deletes, dtype=np.int64)
+
+    def turn_idle_deletes_into_reads(self) -> None:
+        """Put back each blind delete that was decided to be idle, as a read of the nil it found."""
+        columns = self._columns
+        for choice, delete in self._ambiguity.blind_delete_of_choice.items():
+            source = self._decided.get(choice)
+            if source is None or self._is_kept[delete]:
                 continue
-            # The delete was idle, so it becomes a read, and that needs an answered transaction.
-            txn, source = self.txn_of[delete], decided[choice]
-            if outcome[txn] != OK:
-                steps = slice(columns.offset[txn], columns.offset[txn + 1])
-                kept[steps] &= columns.f[steps] == WRITE
-            kept[delete], f[delete], outcome[txn] = True, READ, OK
-            at = np.searchsorted(reads, delete)
-            reads = np.insert(reads, at, delete)
-            seen = np.insert(seen, at, -1 if source == INITIAL_WRITER else argument[source])
 
-        is_seen = kept[reads] & (seen >= 0)
-        counts = np.bincount(reads[is_seen], minlength=len(kept))
+            txn = self._ambiguity.txn_of[delete]
+            if self._outcome[txn] != OK:
+                # Only an answered transaction can have reads.  The decision assumes that this one
+                # ran, so we call it answered, and drop its own reads, whose answers nobody knows.
+                steps = slice(columns.offset[txn], columns.offset[txn + 1])
+                self._is_kept[steps] &= columns.f[steps] == WRITE
+                self._outcome[txn] = OK
+
+            self._is_kept[delete] = True
+            self._f[delete] = READ
+            found = INITIAL_STATE if source == INITIAL_WRITER else self._version_of_write[source]
+            at = np.searchsorted(self._step_of_seen, delete)
+            self._step_of_seen = np.insert(self._step_of_seen, at, delete)
+            self._seen = np.insert(self._seen, at, found)
+
+    def _shows_a_value(self) -> Bools:
+        """Return, for each item of ``_seen``, whether it is a version that a remaining read saw."""
+        shows: Bools = self._is_kept[self._step_of_seen] & (self._seen != INITIAL_STATE)
+        return shows
+
+    def to_columns(self) -> TxnColumns:
+        columns, kept = self._columns, self._is_kept
+        shows_a_value = self._shows_a_value()
+        seen_count = np.bincount(self._step_of_seen[shows_a_value], minlength=len(kept))
+        argument = np.where(self._f == WRITE, self._version_of_write, np.int32(NO_VERSION))
+        written_values = (columns.values[old] for old in columns.argument[self._all_writes])
         return replace(
             columns,
-            outcome=outcome,
+            outcome=self._outcome,
             offset=np.concatenate([[0], np.cumsum(kept)])[columns.offset],
-            f=f[kept],
+            f=self._f[kept],
             key=columns.key[kept],
-            argument=np.where(f == WRITE, argument, np.int32(NO_VERSION))[kept],
-            seen=seen[is_seen],
-            seen_offset=np.concatenate([[0], np.cumsum(counts[kept])]),
-            version_key=np.concatenate([columns.key[write_ops], columns.version_key]),
-            values=tuple(values),
+            argument=argument[kept],
+            seen=self._seen[shows_a_value],
+            seen_offset=np.concatenate([[0], np.cumsum(seen_count[kept])]),
+            version_key=np.concatenate([columns.key[self._all_writes], columns.version_key]),
+            values=(*written_values, *columns.values),
             reset=np.full_like(columns.reset, NO_VERSION),
         )
-
-    def _effective_deletes(self, decided: Decisions, reads: Int64s, writes: Int64s) -> Int64s:
-        """Return the deletes that cannot be idle, given that ``reads[i]`` saw ``writes[i]``."""
-        # A delete was a write if another transaction saw it, or if a decision says or implies so.
-        witnessed = writes[self.txn_of[reads] != self.txn_of[writes]]
-        named = []
-        for choice, delete in self.blind.items():
-            # An undecided delete shows no write to be effective, like one that found the initial
-            # nil.
-            decision = decided.get(choice, INITIAL_WRITER)
-            if decision == EFFECTIVE:
-                named.append(delete)
-            elif decision != INITIAL_WRITER:
-                named.append(decision)  # It found the nil of this other delete, so that one wrote.
-        effective: Int64s = self.void_if_idle[np.append(witnessed, np.array(named, dtype=np.int64))]
-        return effective
 
 
 def ambiguity_of(
@@ -232,71 +293,97 @@ def ambiguity_of(
     columns, writes = inferred.columns, inferred.writes
 
     # List the writes of each repeated version, in the order in which they completed.
-    write_ops = np.flatnonzero((columns.f == WRITE) & (writes.repeated[columns.argument] == 1))
-    write_ops = write_ops[np.argsort(columns.completed[writes.txn_of[write_ops]], kind="stable")]
-    writers: dict[int, list[int]] = {}
-    for m in write_ops.tolist():
-        writers.setdefault(int(columns.argument[m]), []).append(m)
+    is_repeated = (columns.f == WRITE) & (writes.repeated[columns.argument] == 1)
+    repeated_writes = np.flatnonzero(is_repeated)
+    completed_ns = columns.completed[writes.txn_of[repeated_writes]]
+    repeated_writes = repeated_writes[np.argsort(completed_ns, kind="stable")]
+    writes_of_version: dict[int, list[int]] = {}
+    for step in repeated_writes.tolist():
+        writes_of_version.setdefault(int(columns.argument[step]), []).append(step)
 
     seen_index = np.flatnonzero(writes.repeated[columns.seen])
     reads = np.repeat(np.arange(len(columns.f)), np.diff(columns.seen_offset))[seen_index]
-    choice, choice_ids = _number_choices(
-        columns.seen[seen_index].tolist(), reads.tolist(), is_list_append=is_list_append
-    )
-    candidates = _appenders if is_list_append else _writers
-    choices = [
-        candidates(columns, writes.txn_of, at, writers[version]) for version, at in choice_ids
-    ]
-    for i in choice[np.isin(reads, final_reads)].tolist():
-        choices[i] = tuple(write for write in choices[i] if write != INITIAL_WRITER) or choices[i]
+    sightings = zip(columns.seen[seen_index].tolist(), reads.tolist(), strict=True)
+    find_choices = _list_choices if is_list_append else _register_choices
+    choice_of_sighting, candidates = find_choices(inferred, sightings, writes_of_version)
+    for choice in choice_of_sighting[np.isin(reads, final_reads)].tolist():
+        real_writes = tuple(write for write in candidates[choice] if write != INITIAL_WRITER)
+        candidates[choice] = real_writes or candidates[choice]
 
     # Each blind delete is one more choice: it was a write, or it found the nil of some source.
-    void_if_idle = np.full(len(columns.f), -1, dtype=np.int64)
-    blind: dict[int, int] = {}
-    deletes = () if is_list_append else _maybe_idle_deletes(inferred, write_ops)
+    governing_delete = np.full(len(columns.f), _NO_DELETE, dtype=np.int64)
+    blind_delete_of_choice: dict[int, int] = {}
+    deletes = () if is_list_append else _maybe_idle_deletes(inferred, repeated_writes)
     for delete, steps, is_blind in deletes:
-        void_if_idle[steps] = delete
-        if is_blind:
+        governing_delete[steps] = delete
+        if not is_blind:
+            continue
+        sources: tuple[int, ...] = ()
+        if not is_serial:
             nil = columns.argument[delete]
-            blind[len(choices)] = delete
-            sources = (
-                () if is_serial else _sources(columns, writes.txn_of, delete, writers[nil], nil)
+            sources = _writes_of_other_txns(
+                columns, writes.txn_of, delete, writes_of_version[nil], nil
             )
-            choices.append((EFFECTIVE, *sources))
+        blind_delete_of_choice[len(candidates)] = delete
+        candidates.append((DELETE_WROTE, *sources))
 
+    most_equal_writes = max(map(len, writes_of_version.values()), default=0)
     return Ambiguity(
         columns=columns,
         writer=writes.writer,
         seen_index=seen_index,
-        read=reads,
-        choice=choice,
-        choices=tuple(choices),
-        is_complete=all(
-            len(candidates) <= 2 * _CANDIDATES_PER_SIDE_MAX for candidates in writers.values()
-        ),
+        step_of_sighting=reads,
+        choice_of_sighting=choice_of_sighting,
+        candidates_of_choice=tuple(candidates),
+        is_complete=most_equal_writes <= 2 * _CANDIDATES_PER_SIDE_MAX,
         is_list_append=is_list_append,
         txn_of=writes.txn_of,
-        void_if_idle=void_if_idle,
-        blind=blind,
+        governing_delete=governing_delete,
+        blind_delete_of_choice=blind_delete_of_choice,
     )
 
 
-def _number_choices(
-    versions: list[int], reads: list[int], *, is_list_append: bool
-) -> tuple[Int64s, list[tuple[int, int]]]:
-    """Return the number of the choice for each time that ``reads[i]`` saw ``versions[i]``.
+class _Choices(NamedTuple):
+    """The choice of each sighting, and the candidates of each choice."""
 
-    The second result identifies each choice: by (version, read), or for lists by (version, how
-    often it came earlier in the list).
-    """
-    numbers: dict[tuple[int, int], int] = {}
-    occurrences = Counter[tuple[int, int]]()
-    choice = np.empty(len(reads), dtype=np.int64)
-    for i, (version, read) in enumerate(zip(versions, reads, strict=True)):
-        choice_id = (version, occurrences[version, read] if is_list_append else read)
-        choice[i] = numbers.setdefault(choice_id, len(numbers))
-        occurrences[version, read] += 1
-    return choice, list(numbers)
+    of_sighting: Int64s
+    candidates: list[tuple[int, ...]]
+
+
+def _register_choices(
+    inferred: Inferred,
+    sightings: Iterable[tuple[int, int]],
+    writes_of_version: Mapping[int, list[int]],
+) -> _Choices:
+    """Return a choice for each of the ``sightings``, which are pairs (version, read)."""
+    columns, txn_of = inferred.columns, inferred.writes.txn_of
+    candidates = [
+        _candidates_for_read(columns, txn_of, read, writes_of_version[version])
+        for version, read in sightings
+    ]
+    return _Choices(np.arange(len(candidates)), candidates)
+
+
+def _list_choices(
+    inferred: Inferred,
+    sightings: Iterable[tuple[int, int]],
+    writes_of_version: Mapping[int, list[int]],
+) -> _Choices:
+    """Return a choice for the first copy of a version in any list, one for the second, etc."""
+    copies_seen = Counter[tuple[int, int]]()
+    choice_of_copy: dict[tuple[int, int], int] = {}
+    choices = []
+    for version, read in sightings:
+        nth = copies_seen[version, read]
+        copies_seen[version, read] += 1
+        choices.append(choice_of_copy.setdefault((version, nth), len(choice_of_copy)))
+
+    columns, txn_of = inferred.columns, inferred.writes.txn_of
+    candidates = [
+        _candidates_for_copy(columns, txn_of, nth, writes_of_version[version])
+        for version, nth in choice_of_copy
+    ]
+    return _Choices(np.array(choices, dtype=np.int64), candidates)
 
 
 class _Delete(NamedTuple):
@@ -307,16 +394,18 @@ class _Delete(NamedTuple):
     is_blind: bool
 
 
-def _maybe_idle_deletes(inferred: Inferred, write_ops: Int64s) -> Iterator[_Delete]:
-    """Yield the deletes among ``write_ops`` that may have found no row."""
+def _maybe_idle_deletes(inferred: Inferred, repeated_writes: Int64s) -> Iterator[_Delete]:
+    """Yield the deletes among ``repeated_writes`` that may have found no row."""
     columns, writes = inferred.columns, inferred.writes
-    for delete in write_ops[writes.final[write_ops] == 1].tolist():
+    for delete in repeated_writes[writes.final[repeated_writes] == 1].tolist():
         txn, key = writes.txn_of[delete], columns.key[delete]
         if columns.values[columns.argument[delete]] is not None or columns.outcome[txn] == FAILED:
             continue
 
-        on_key = [m for m in range(*columns.offset[txn : txn + 2]) if columns.key[m] == key]
-        first_write = next(at for at, m in enumerate(on_key) if columns.f[m] == WRITE)
+        on_key = [
+            step for step in range(*columns.offset[txn : txn + 2]) if columns.key[step] == key
+        ]
+        first_write = next(at for at, step in enumerate(on_key) if columns.f[step] == WRITE)
         steps = on_key[first_write:]
         if (inferred.problem_flags[steps] & INTERNAL).any():
             continue  # Leaving out these steps would hide a read that missed an own write.
@@ -332,22 +421,23 @@ def _maybe_idle_deletes(inferred: Inferred, write_ops: Int64s) -> Iterator[_Dele
             yield _Delete(delete, steps, is_blind=False)
 
 
-def _appenders(
-    columns: TxnColumns, txn_of: Int32s, nth: int, write_ops: list[int]
+def _candidates_for_copy(
+    columns: TxnColumns, txn_of: Int32s, nth: int, equal_writes: list[int]
 ) -> tuple[int, ...]:
     """Return the appends that may have put the ``nth`` copy of a repeated value into a list.
 
-    The argument ``write_ops`` lists all appends of that value. Appends are indices of
-    micro-operations; the likeliest is returned first.
+    ``equal_writes`` has all appends of that value.  If they completed in the order a, b, c, the
+    second copy is likeliest b's, then a's, then c's.  Failed appends count as the latest.
     """
-    appends = np.array(write_ops)
+    appends = np.array(equal_writes)
     failed_last = appends[np.argsort(columns.outcome[txn_of[appends]] == FAILED, kind="stable")]
-    nearest = np.argsort(np.abs(np.arange(len(write_ops)) - nth), kind="stable")
+    distance_from_nth = np.abs(np.arange(len(equal_writes)) - nth)
+    nearest = np.argsort(distance_from_nth, kind="stable")
     return tuple(failed_last[nearest[: 2 * _CANDIDATES_PER_SIDE_MAX]].tolist())
 
 
-def _writers(
-    columns: TxnColumns, txn_of: Int32s, read: int, write_ops: list[int]
+def _candidates_for_read(
+    columns: TxnColumns, txn_of: Int32s, read: int, equal_writes: list[int]
 ) -> tuple[int, ...]:
     """Return the writes that a read may have seen, the likeliest first.
 
@@ -355,41 +445,47 @@ def _writers(
     Otherwise the likeliest write is the one that completed closest in time to the read, before or
     after.
     """
-    for m in reversed(range(int(columns.offset[txn_of[read]]), read)):
-        if columns.argument[m] == columns.argument[write_ops[0]]:
-            return (m,)
-    sources = _sources(columns, txn_of, read, write_ops, columns.argument[write_ops[0]])
+    for step in reversed(range(int(columns.offset[txn_of[read]]), read)):
+        if columns.argument[step] == columns.argument[equal_writes[0]]:
+            return (step,)
+    sources = _writes_of_other_txns(
+        columns, txn_of, read, equal_writes, columns.argument[equal_writes[0]]
+    )
     # If only impossible writes are left, the check must see one of them to report the read.
-    return sources or tuple(write_ops[:1])
+    return sources or tuple(equal_writes[:1])
 
 
-def _sources(
-    columns: TxnColumns, txn_of: Int32s, step: int, write_ops: list[int], version: int
+def _writes_of_other_txns(
+    columns: TxnColumns, txn_of: Int32s, step: int, equal_writes: list[int], version: int
 ) -> tuple[int, ...]:
     """Return the writes in which ``step`` may have found ``version``, the likeliest first.
 
-    ``write_ops`` has all writes of that version, in the order in which they completed. Those of the
-    step's own transaction are left out. The result includes ``INITIAL_WRITER`` if the key began
-    with this value.
+    ``equal_writes`` has all writes of that version, in the order in which they completed.  The
+    result includes ``INITIAL_WRITER`` if the key began with this value.
     """
     own = txn_of[step]
     ended_ns = int(columns.completed[own])
-    if len(write_ops) > 2 * _CANDIDATES_PER_SIDE_MAX:
-        near = bisect(write_ops, ended_ns, key=lambda m: int(columns.completed[txn_of[m]]))
-        write_ops = write_ops[
+    if len(equal_writes) > 2 * _CANDIDATES_PER_SIDE_MAX:
+        near = bisect(
+            equal_writes, ended_ns, key=lambda write: int(columns.completed[txn_of[write]])
+        )
+        equal_writes = equal_writes[
             max(near - _CANDIDATES_PER_SIDE_MAX, 0) : near + _CANDIDATES_PER_SIDE_MAX
         ]
 
-    others = [m for m in write_ops if txn_of[m] != own]
-    candidates = [m for m in others if columns.outcome[txn_of[m]] != FAILED] or others
-    candidates.sort(key=lambda m: abs(int(columns.completed[txn_of[m]]) - ended_ns))
+    others = [write for write in equal_writes if txn_of[write] != own]
+    candidates = [write for write in others if columns.outcome[txn_of[write]] != FAILED] or others
+    candidates.sort(key=lambda write: abs(int(columns.completed[txn_of[write]]) - ended_ns))
     # ``reset`` has, for each key, the version that equals its initial value, if one was written.
     if columns.reset[columns.key[step]] == version:
         candidates.append(INITIAL_WRITER)
 
     # Reading a dirty write is an anomaly by itself, so those are tried last.
     return tuple(
-        sorted(candidates, key=lambda m: m != INITIAL_WRITER and _is_dirty(columns, txn_of, m))
+        sorted(
+            candidates,
+            key=lambda write: write != INITIAL_WRITER and _is_dirty(columns, txn_of, write),
+        )
     )
 
 
@@ -397,5 +493,5 @@ def _is_dirty(columns: TxnColumns, txn_of: Int32s, write: int) -> bool:
     """Return whether ``write`` failed, or was not its transaction's last write to the key."""
     later = range(write + 1, columns.offset[txn_of[write] + 1])
     return columns.outcome[txn_of[write]] == FAILED or any(
-        columns.f[m] == WRITE and columns.key[m] == columns.key[write] for m in later
+        columns.f[step] == WRITE and columns.key[step] == columns.key[write] for step in later
     )

@@ -1,8 +1,8 @@
 """Turn the anomalies found among transactions into explanations that name the operations.
 
 Transactions are numbered by their *row* in ``TxnColumns``, the history as arrays. A *version* is a
-number for one value of one key; -1 is the state before all writes. An edge from A to B says that A
-must precede B: B overwrote A's write (ww), B read it (wr), or A missed B's write (rw).
+number for one value of one key, or ``INITIAL_STATE``.  An edge from A to B says that A must precede
+B: B overwrote A's write (ww), B read it (wr), or A missed B's write (rw).
 """
 
 from __future__ import annotations
@@ -22,9 +22,11 @@ from hearsay.checker.transactions.common_jit import (
     FUTURE,
     GARBAGE,
     INCOMPATIBLE,
+    INITIAL_STATE,
     INTERMEDIATE,
     INTERNAL,
     MISORDERED,
+    NO_KEY,
     PROCESS,
     REALTIME,
     RW,
@@ -120,7 +122,7 @@ class Finding:
         description: The explanation, in one sentence.
         headline: A summary that names processes instead of using the labels T1, T2 and so on.
         details: Further lines.
-        steps: The edges of the cycle, if the anomaly is a cycle. ``details`` then ends with one
+        edges: The edges of the cycle, if the anomaly is a cycle. ``details`` then ends with one
             line of explanation for each edge.
         alternatives: If two writes fit in neither order, the cycle that each order would create.
         elements: The printed elements of a list that are missing or differ.
@@ -134,7 +136,7 @@ class Finding:
     txns: tuple[int, ...]
     description: str
     details: tuple[str, ...] = ()
-    steps: tuple[CycleEdge, ...] = ()
+    edges: tuple[CycleEdge, ...] = ()
     alternatives: tuple[tuple[CycleEdge, ...], ...] = ()
     headline: str = ""
     elements: tuple[str, ...] = ()
@@ -153,19 +155,23 @@ class Finding:
         given = self.given
         if self.is_example:
             given = given or "the other writes of the same values"
-        reasons = self.details[len(self.details) - len(self.steps) :]
         return Anomaly(
             kind=self.kind,
             source=CITATIONS.get(self.kind.removesuffix("-predicate"), _ADYA),
             evidence=tuple(sorted({int(inferred.columns.index[row]) for row in self.txns})),
             explanation=self.description,
             details=(*self.details, self._describe_violation(kinds, models, proven)),
-            cycle=tuple(map(partial(dependency_of, inferred.columns), self.steps, reasons)),
+            cycle=tuple(map(partial(dependency_of, inferred.columns), self.edges, self._reasons)),
             elements=self.elements,
             headline=self.headline,
             given=given,
             has_legend=bool(self.txns and self.details),
         )
+
+    @property
+    def _reasons(self) -> tuple[str, ...]:
+        """Return the last lines of ``details``, which explain one edge each."""
+        return self.details[-len(self.edges) :] if self.edges else ()
 
     def _describe_violation(
         self, kinds: Sequence[str], models: Iterable[str], proven: Iterable[str]
@@ -187,13 +193,13 @@ class Finding:
         return text
 
 
-def dependency_of(columns: TxnColumns, step: CycleEdge, reason: str = "") -> Dependency:
+def dependency_of(columns: TxnColumns, edge: CycleEdge, reason: str = "") -> Dependency:
     """Return an edge between two rows of ``columns`` as an edge between operations."""
     return Dependency(
-        earlier=int(columns.index[step.src]),
-        later=int(columns.index[step.dst]),
-        kind=EDGE_NAMES[step.kind],
-        key="" if step.key < 0 else describe_key(columns.keys[step.key]),
+        earlier=int(columns.index[edge.src]),
+        later=int(columns.index[edge.dst]),
+        kind=EDGE_NAMES[edge.kind],
+        key="" if edge.key == NO_KEY else describe_key(columns.keys[edge.key]),
         why=reason,
     )
 
@@ -212,31 +218,31 @@ def cycle_finding(cycle: Cycle, describer: TxnDescriber) -> Finding:
     """Describe a cycle as a finding."""
     return Finding(
         kind=cycle.name,
-        txns=tuple(step.src for step in cycle.steps),
+        txns=tuple(edge.src for edge in cycle.edges),
         description=_describe_cycle(cycle, describer, lambda row: f"T{_txn_number(cycle, row)}"),
-        details=tuple(describer.describe_cycle(cycle.steps)),
-        steps=cycle.steps,
+        details=tuple(describer.describe_cycle(cycle.edges)),
+        edges=cycle.edges,
         headline=_headline(cycle, describer),
-        given="" if all(map(describer.is_self_evident, cycle.steps)) else OTHER_READS,
+        given="" if all(map(describer.is_self_evident, cycle.edges)) else OTHER_READS,
     )
 
 
 def _txn_number(cycle: Cycle, row: int) -> int:
-    return [step.src for step in cycle.steps].index(row) + 1
+    return [edge.src for edge in cycle.edges].index(row) + 1
 
 
 def _describe_cycle(cycle: Cycle, describer: TxnDescriber, name: Callable[[int], str]) -> str:
     """Describe a cycle in one sentence.
 
-    If the cycle's last step is its only rw edge, say which read missed which write.
+    If the cycle's last edge is its only rw edge, say which read missed which write.
     """
-    first, *_, missed = cycle.steps
-    if _has_single_rw(cycle):
+    if _ends_with_its_only_rw(cycle):
+        first, *_, missed = cycle.edges
         reader, writer = name(missed.src), name(missed.dst)
-        what, _ = describer.describe_rw(missed, reader, "it" if reader == writer else writer)
-        if len(cycle.steps) == 2 and first.kind == WR:
+        what = describer.describe_rw(missed, reader, "it" if reader == writer else writer).what
+        if len(cycle.edges) == 2 and first.kind == WR:
             return f"{what}, although it saw what {writer} wrote to {describer.key(first.key)}"
-        if reader == writer and all(step.kind in (PROCESS, REALTIME) for step in cycle.steps[:-1]):
+        if reader == writer and all(edge.kind in (PROCESS, REALTIME) for edge in cycle.edges[:-1]):
             return f"{what} in an earlier transaction"
         return f"{what}, although {_why_writer_precedes(cycle, describer)}"
 
@@ -248,44 +254,42 @@ def _describe_cycle(cycle: Cycle, describer: TxnDescriber, name: Callable[[int],
     return title
 
 
-def _has_single_rw(cycle: Cycle) -> bool:
-    return [step.kind for step in cycle.steps].count(RW) == 1 and cycle.steps[-1].kind == RW
+def _ends_with_its_only_rw(cycle: Cycle) -> bool:
+    return [edge.kind for edge in cycle.edges].count(RW) == 1 and cycle.edges[-1].kind == RW
 
 
 def _why_writer_precedes(cycle: Cycle, describer: TxnDescriber) -> str:
-    """Say why the write that the last step of a cycle misses must precede the read."""
-    first = cycle.steps[0]
-    if all(step.kind == REALTIME for step in cycle.steps[:-1]):
+    """Say why the write that the last edge of a cycle misses must precede the read."""
+    first = cycle.edges[0]
+    if all(edge.kind == REALTIME for edge in cycle.edges[:-1]):
         return "the writer had finished before the reader began"
-    if all(step.kind == PROCESS for step in cycle.steps[:-1]):
+    if all(edge.kind == PROCESS for edge in cycle.edges[:-1]):
         return "the same process had made that write before"
-    if len(cycle.steps) == 2:
+    if len(cycle.edges) == 2:
         return f"the reader's own write to {describer.key(first.key)} follows the writer's"
     return "other dependencies put the writer before the reader"
 
 
 def _headline(cycle: Cycle, describer: TxnDescriber) -> str:
     """Say what happened in a cycle, with the processes and keys concerned."""
-    missed = cycle.steps[-1]
-    if cycle.name == "G-cursor" and len(cycle.steps) == 2:
+    missed = cycle.edges[-1]
+    if cycle.name == "G-cursor" and len(cycle.edges) == 2:
         key = describer.key(missed.key)
         written = describer.writes(missed.dst, missed.key)[-1]
-        # Prefer a read that lacks that write.
         reads = describer.external_reads(missed.src, missed.key)
-        seen = describer.describe_read(
-            min(reads, key=lambda read: written in describer.versions_read(read))
-        )
+        lacking_it = (read for read in reads if written not in describer.versions_read(read))
+        seen = describer.describe_read(next(lacking_it, reads[0]))
         return (
             f"Lost update on {key}: {describer.processes(missed.src)} read {seen} and wrote {key}, "
             f"on top of a write of {describer.processes(missed.dst)} that it had not seen"
         )
 
     description = _describe_cycle(cycle, describer, describer.processes)
-    if _has_single_rw(cycle):
+    if _ends_with_its_only_rw(cycle):
         return description
-    keys = dict.fromkeys(describer.key(step.key) for step in cycle.steps if step.key >= 0)
+    keys = dict.fromkeys(describer.key(edge.key) for edge in cycle.edges if edge.key != NO_KEY)
     where = f" on {join_names(tuple(keys))}" if keys else ""
-    return f"{description} ({describer.processes(*(step.src for step in cycle.steps))}{where})"
+    return f"{description} ({describer.processes(*(edge.src for edge in cycle.edges))}{where})"
 
 
 def find_vanishing_txns(
@@ -304,9 +308,11 @@ def find_vanishing_txns(
     """
     columns = inferred.columns
     cyclic = dict.fromkeys(rows)
-    # A fractured read ends with the wr edge by which the reader saw the writer, and the rw edge by
-    # which it missed it. Index them by the former, and by the key that was missed.
-    fractured = {(f.steps[-2], f.steps[-1].key): f for f in known if f.kind == "fractured-read"}
+    fractured_by_wr_edge_and_missed_key = {}
+    for finding in known:
+        if finding.kind == "fractured-read":
+            *_, saw, missed = finding.edges
+            fractured_by_wr_edge_and_missed_key[saw, missed.key] = finding
 
     for row in cyclic:
         observed: dict[int, int] = {}  # Maps each writer seen so far to the key that showed it.
@@ -314,22 +320,24 @@ def find_vanishing_txns(
             if columns.f[micro_op] != READ:
                 continue
             key = int(columns.key[micro_op])
-            vanished = [
-                writer
-                for writer in observed
-                if inferred.external[micro_op]
-                and _misses_write(inferred, describer, micro_op, writer, is_list_append)
-            ]
+            vanished = []
+            if inferred.external[micro_op]:  # The transaction has not written this key yet.
+                vanished = [
+                    writer
+                    for writer in observed
+                    if _misses_write(inferred, describer, micro_op, writer, is_list_append)
+                ]
             if vanished:
                 wr_edge = CycleEdge(src=vanished[0], dst=row, kind=WR, key=observed[vanished[0]])
-                yield _vanishing_finding(wr_edge, key, fractured.get((wr_edge, key)), describer)
+                fractured = fractured_by_wr_edge_and_missed_key.get((wr_edge, key))
+                yield _vanishing_finding(wr_edge, key, fractured, describer)
                 break
 
             # The read shows the last writer other than its own transaction.
             newest_first = reversed(describer.versions_read(micro_op))
-            writers = (_writer(inferred, version) for version in newest_first)
-            source = next((writer for writer in writers if writer != row), -1)
-            if source in cyclic:
+            writers = (_only_writer(inferred, version) for version in newest_first)
+            source = next((writer for writer in writers if writer != row), None)
+            if source is not None and source in cyclic:
                 observed.setdefault(source, key)
 
 
@@ -356,11 +364,11 @@ def _vanishing_finding(
     )
 
 
-def _writer(inferred: Inferred, version: int) -> int:
-    """Return the row of the only writer of ``version``, or -1 if it has none or several."""
+def _only_writer(inferred: Inferred, version: int) -> int | None:
+    """Return the row of the writer of ``version``, unless it has none or several."""
     writes = inferred.writes
-    if version < 0 or writes.repeated[version] or writes.writer[version] < 0:
-        return -1
+    if version == INITIAL_STATE or writes.repeated[version] or writes.writer[version] < 0:
+        return None
     return int(writes.txn_of[writes.writer[version]])
 
 
@@ -371,18 +379,32 @@ def _misses_write(
     key = int(inferred.columns.key[micro_op])
     seen = describer.last_seen(micro_op)
     written = describer.writes(writer, key)
-    if not written or (seen >= 0 and inferred.writes.repeated[seen]):
+    if not written or (seen != INITIAL_STATE and inferred.writes.repeated[seen]):
         return False
-    if is_list_append or seen < 0:
+    if is_list_append or seen == INITIAL_STATE:
         return written[-1] not in describer.versions_read(micro_op)
+    return _was_overwritten_by(inferred, describer, seen, writer, key)
 
-    # Go back through the register's versions, as long as each writer had read the one before.
-    visited = {-1, _writer(inferred, seen)}
-    while writer not in visited and (reads := describer.external_reads(writer, key)):
-        visited.add(writer)
-        if (replaced := describer.last_seen(reads[-1])) == seen:
+
+def _was_overwritten_by(
+    inferred: Inferred, describer: TxnDescriber, version: int, writer: int, key: int
+) -> bool:
+    """Return whether a chain of reads shows that ``writer`` wrote a register after ``version``.
+
+    For example, T3 read T2's x and wrote x, and T2 read T1's x and wrote x.  So a read of T1's x
+    misses T3.
+    """
+    visited = {_only_writer(inferred, version)}
+    txn: int | None = writer
+    while txn is not None and txn not in visited:
+        visited.add(txn)
+        reads = describer.external_reads(txn, key)
+        if not reads:
+            return False
+        replaced = describer.last_seen(reads[-1])
+        if replaced == version:
             return True
-        writer = _writer(inferred, replaced)
+        txn = _only_writer(inferred, replaced)
     return False
 
 
@@ -397,8 +419,10 @@ def non_cycle_findings(inferred: Inferred, describer: TxnDescriber) -> Iterator[
     yield from reads.for_flag(FUTURE, reads.explain_future)
     yield from reads.for_flag(INCOMPATIBLE, reads.explain_incompatible)
     for finding in reads.for_flag(MISORDERED, reads.explain_out_of_order):
-        # No dirty read explains this, so it also gets a name that every model forbids.
-        yield from (finding, replace(finding, kind="misordered-appends"))
+        # It has two names: "incompatible-order", as in Elle, and "misordered-appends", which even
+        # read uncommitted forbids, because no dirty read can explain it.
+        yield finding
+        yield replace(finding, kind="misordered-appends")
     yield from reads.duplicates()
     yield from _dirty_updates(inferred, describer)
     yield from _lost_updates(inferred, describer)
@@ -447,14 +471,14 @@ class _ReadFindings:
         kind: str,
         rows: tuple[int, ...],
         action: str,
-        *versions: int,
+        *,
+        shown_versions: tuple[int, ...] = (),
         other_action: str = "",
     ) -> Finding:
         """Return a finding about the read ``micro_op``: "T1 <action>, but T2<other_action>".
 
         T1 is ``rows[0]``, and T2 is ``rows[1]`` if there is one. ``other_action`` begins with its
-        own space or comma. ``versions`` are the elements that must stay visible when a long list is
-        cut.
+        own space or comma. ``shown_versions`` must stay visible when a long list is cut.
         """
         description = f"T1 {action}"
         headline = f"{self._describer.processes(rows[0])} {action}"
@@ -466,9 +490,9 @@ class _ReadFindings:
             kind=kind,
             txns=rows,
             description=description,
-            details=tuple(self._describer.legend(rows, keys, versions)),
+            details=tuple(self._describer.legend(rows, keys, shown_versions)),
             headline=headline,
-            elements=tuple(map(self._describer.value, versions)),
+            elements=tuple(map(self._describer.value, shown_versions)),
         )
 
     def explain_garbage(self, micro_op: int) -> Finding:
@@ -479,7 +503,9 @@ class _ReadFindings:
             initial = self._describer.describe_initial(int(self._columns.key[micro_op]))
             reason = f"it began as {initial}, and {reason}"
         action = f"{self._describe_read(micro_op, version)}, but {reason}"
-        return self._finding(micro_op, "garbage-read", (self._row(micro_op),), action, version)
+        return self._finding(
+            micro_op, "garbage-read", (self._row(micro_op),), action, shown_versions=(version,)
+        )
 
     def explain_aborted(self, micro_op: int) -> Finding:
         writer, outcome = self._inferred.writes.writer, self._columns.outcome
@@ -493,7 +519,7 @@ class _ReadFindings:
             "G1a",
             (self._row(micro_op), row),
             self._describe_read(micro_op, version),
-            version,
+            shown_versions=(version,),
             other_action=f", which wrote {self._describer.value(version)}, had failed",
         )
 
@@ -555,8 +581,7 @@ class _ReadFindings:
             "incompatible-order",
             (self._row(micro_op), self._row(other)),
             self._describe_read(micro_op, one),
-            one,
-            two,
+            shown_versions=(one, two),
             other_action=f" read {self._describer.describe_read(other, two)}: the two lists"
             f" first differ at position {position}, with {self._describer.value(one)} and"
             f" {self._describer.value(two)}",
@@ -573,8 +598,7 @@ class _ReadFindings:
             "incompatible-order",
             (row, self._row(micro_op)),
             f"appended {one} to {self._describer.key(key)} and then {two}",
-            earlier,
-            later,
+            shown_versions=(earlier, later),
             other_action=f" read {self._describer.describe_read(micro_op, later)}:"
             f" {two} {wrong} {one}",
         )
@@ -582,8 +606,8 @@ class _ReadFindings:
     def _first_misordered(self, seen: list[int], key: int) -> tuple[int, int, int]:
         """Return a transaction, and two of its appends that the list ``seen`` lacks in order."""
         for at, later in enumerate(seen):
-            row = _writer(self._inferred, later)
-            if row < 0:
+            row = _only_writer(self._inferred, later)
+            if row is None:
                 continue
             for earlier, following in pairwise(self._describer.writes(row, key)):
                 if following == later and earlier not in seen[:at]:
@@ -626,7 +650,7 @@ class _ReadFindings:
                 "duplicate-elements",
                 (self._row(micro_op),),
                 f"{self._describe_read(micro_op)}, which has {value} {problem}",
-                version,
+                shown_versions=(version,),
             )
             if len(shown) == EXAMPLES_MAX:
                 return
@@ -683,11 +707,11 @@ def _lost_updates(inferred: Inferred, describer: TxnDescriber) -> Iterator[Findi
 def _key_and_version(columns: TxnColumns, slot: int) -> tuple[int, int]:
     """Return the key and the version that a *slot* stands for.
 
-    Slots number all versions first, and then the initial state of each key, whose version is -1.
+    Slots number all versions first, and then the initial state of each key.
     """
     version_count = len(columns.values)
     if slot >= version_count:
-        return slot - version_count, -1
+        return slot - version_count, INITIAL_STATE
     return int(columns.version_key[slot]), slot
 
 
@@ -698,7 +722,7 @@ def _read_of_version(describer: TxnDescriber, row: int, key: int, version: int) 
 
 def wrong_rows(history: History, describer: TxnDescriber) -> Iterator[Finding]:
     """Yield a finding for each row that a scan must not return, whatever the store holds."""
-    for row, op in enumerate(history.ops):
+    for txn, op in enumerate(history.ops):
         for step, answer in answered_steps(op.call, op.outcome):
             if type(step) is not Scan:
                 continue
@@ -712,7 +736,7 @@ def wrong_rows(history: History, describer: TxnDescriber) -> Iterator[Finding]:
                 else:
                     continue
                 action = f"scanned and found {describe_key(key)} -> {describe_value(value)}"
-                yield _scan_finding("wrong-row", row, f"{action}, {problem}", describer)
+                yield _scan_finding("wrong-row", txn, f"{action}, {problem}", describer)
                 break
 
 
@@ -721,7 +745,7 @@ def missed_matches(history: History, describer: TxnDescriber) -> Iterator[Findin
 
     That is no phantom.  A scan without a predicate has read nil there, which other checks report.
     """
-    for row, op in enumerate(history.ops):
+    for txn, op in enumerate(history.ops):
         if type(op.outcome) is not Ok:
             continue
         for position, step in enumerate(steps_of(op.call)):
@@ -732,14 +756,14 @@ def missed_matches(history: History, describer: TxnDescriber) -> Iterator[Findin
                     f"scanned and did not find {describe_key(key)}, although the same transaction"
                     f" had read or written the matching value {describe_value(value)} there"
                 )
-                yield _scan_finding("internal", row, problem, describer)
+                yield _scan_finding("internal", txn, problem, describer)
 
 
-def _scan_finding(kind: str, row: int, problem: str, describer: TxnDescriber) -> Finding:
+def _scan_finding(kind: str, txn: int, problem: str, describer: TxnDescriber) -> Finding:
     return Finding(
         kind=kind,
-        txns=(row,),
+        txns=(txn,),
         description=f"T1 {problem}",
-        details=tuple(describer.legend((row,))),
-        headline=f"{describer.processes(row)} {problem}",
+        details=tuple(describer.legend((txn,))),
+        headline=f"{describer.processes(txn)} {problem}",
     )

@@ -25,7 +25,7 @@ import numpy as np
 from hearsay.checker.interface.base import Budget
 from hearsay.checker.interface.key_assumptions import KeyAssumptions
 from hearsay.checker.transactions.ambiguous_reads import (
-    EFFECTIVE,
+    DELETE_WROTE,
     INITIAL_WRITER,
     Decisions,
     ambiguity_of,
@@ -76,9 +76,11 @@ from hearsay.checker.transactions.polygraph.decide import (
     EQUIVALENT_MODEL,
     ORDER_SPECS,
     OrderSolver,
+    OrderSpec,
     without_client_order,
 )
 from hearsay.checker.transactions.polygraph.open_reads import OpenReadSolver
+from hearsay.checker.transactions.polygraph.problem import OrderKind
 from hearsay.checker.transactions.polygraph.solve import Solution
 from hearsay.checker.transactions.scans import ScannedKeys, has_scans, item_reads
 from hearsay.checker.transactions.sessions import session_violations
@@ -102,7 +104,7 @@ _ALL_MODELS_TXNS_MAX: Final = 5_000
 """An invalid history of up to this many transactions is checked against every consistency model.
 
 In larger histories, a valid order is searched for only under the models that the user asked for,
-with and without the order of clients.
+with and without the order of clients.  The number is a guess.
 """
 
 _STEPS_MAX: Final = 200_000
@@ -111,8 +113,12 @@ _TRIES_MAX: Final = 1_000
 """The upper limit on attempts to guess which write each read saw, if values were written twice.
 
 Each attempt checks the whole history, so long histories get fewer attempts: ``_STEPS_MAX`` divided
-by the number of micro-operations, kept between ``_TRIES_MIN`` and ``_TRIES_MAX``.
+by the number of micro-operations, kept between ``_TRIES_MIN`` and ``_TRIES_MAX``.  All three
+numbers are guesses.
 """
+
+_CACHED_TRY_COST: Final = 0.1
+"""An attempt whose result is already known counts as this share of an attempt; a guess."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -225,32 +231,60 @@ def analyze_history(
     """
     if WORKLOADS[workload].is_list_append or not has_scans(history):
         return analyze(columns_of(history, workload), workload, models, budget, assumed)
+    return _analyze_with_scans(history, workload, models, budget, assumed)
 
+
+def _analyze_with_scans(
+    history: History,
+    workload: str,
+    models: Collection[str],
+    budget: Budget,
+    assumed: KeyAssumptions | None,
+) -> TransactionResult:
     # First, a scan reads its whole range. A model that allows phantoms demands only read committed
     # of the rows that the scan did not find.
     keys = ScannedKeys(history)
-    strict = dict.fromkeys(
+    range_models = dict.fromkeys(
         "read-committed" if model in ALLOW_PHANTOMS else model for model in models
     )
-    result = analyze(columns_of(history, workload, keys.reads), workload, strict, budget, assumed)
+    columns = columns_of(history, workload, keys.reads)
+    with_absent_rows = analyze(columns, workload, range_models, budget, assumed)
+    if (wrong_scan := _wrong_scan_result(history, with_absent_rows, models)) is not None:
+        return wrong_scan
+
+    if with_absent_rows.satisfies(range_models):
+        open_models = [model for model in models if model in ALLOW_PHANTOMS]
+    else:
+        # The history is invalid either way.  We only want to know whether that is a phantom.
+        open_models = list(models)
+        budget = budget.for_evidence()
+    # Even anomalies that the models allow need the right names.
+    if not open_models and not with_absent_rows.ruled_out:
+        return _with_undecided_scan(with_absent_rows, keys)
+
+    # Then, a scan reads only the rows that it found. What goes wrong even so is no phantom.
+    columns = columns_of(history, workload, item_reads)
+    found_rows_only = analyze(columns, workload, open_models, budget, assumed)
+    if not found_rows_only.satisfies(models):
+        return found_rows_only
+    return _with_undecided_scan(_with_phantoms(found_rows_only, with_absent_rows), keys)
+
+
+def _wrong_scan_result(
+    history: History, result: TransactionResult, models: Collection[str]
+) -> TransactionResult | None:
+    """Return ``result`` with the scans that are wrong by themselves, if they violate ``models``."""
     describer = TxnDescriber(result.inferred, is_list_append=False)
     for find in (wrong_rows, missed_matches):
         found = tuple(islice(find(history, describer), EXAMPLES_MAX))
-        shown = _with_findings(result, found, (finding.kind for finding in found))
+        shown = _with_findings_replaced(result, found, (finding.kind for finding in found))
         if not shown.satisfies(models):
             return shown
+    return None
 
-    # Then, a scan reads only the rows that it found. What goes wrong even so is no phantom.
-    item_models = [model for model in models if model in ALLOW_PHANTOMS]
-    if not result.satisfies(strict):
-        item_models, budget = list(models), budget.for_evidence()
-    if result.ruled_out or item_models:  # Even anomalies that are allowed need the right names.
-        columns = columns_of(history, workload, item_reads)
-        items = analyze(columns, workload, item_models, budget, assumed)
-        if not items.satisfies(models):
-            return items
-        result = _with_phantoms(items, result)
 
+def _with_undecided_scan(result: TransactionResult, keys: ScannedKeys) -> TransactionResult:
+    """Return ``result`` as an ambiguous one, if it is unclear what some scan had to return."""
     if keys.undecided is None:
         return result
     scan, key = keys.undecided
@@ -261,31 +295,60 @@ def analyze_history(
     return replace(result, ambiguity=result.ambiguity or reason)
 
 
-def _with_phantoms(items: TransactionResult, whole: TransactionResult) -> TransactionResult:
-    """Combine two results, and name the anomalies that only ``whole`` has as phantoms.
+def _with_phantoms(
+    found_rows_only: TransactionResult, with_absent_rows: TransactionResult
+) -> TransactionResult:
+    """Combine two results, and name the anomalies that only the second one has as phantoms.
 
-    In ``items``, a scan has read only the rows that it found. In ``whole``, it has also read nil
+    In the first, a scan has read only the rows that it found.  In the second, it has also read nil
     from every other key in its range.
     """
-    names = {kind: PHANTOM_NAMES.get(kind, kind) for kind in whole.kinds if kind not in items.kinds}
-    phantoms = [finding for finding in whole.findings if finding.kind in names]
-    findings = tuple(_renamed(finding, names[finding.kind]) for finding in phantoms)
-
-    answers = {**items.answers, **whole.answers}
-    answers |= {model: items.answers[model] for model in items.answers if model in ALLOW_PHANTOMS}
-    whole = replace(
-        whole,
-        answers=answers,
-        undecided=(*whole.undecided, *items.undecided),
-        ambiguity=whole.ambiguity or items.ambiguity,
+    phantom_names = {
+        kind: PHANTOM_NAMES.get(kind, kind)
+        for kind in with_absent_rows.kinds
+        if kind not in found_rows_only.kinds
+    }
+    findings = tuple(
+        _renamed(finding, phantom_names[finding.kind])
+        for finding in with_absent_rows.findings
+        if finding.kind in phantom_names
     )
-    both = _with_findings(whole, findings, (*items.kinds, *names.values()))
+    kinds = tuple(dict.fromkeys((*found_rows_only.kinds, *phantom_names.values())))
 
-    proven = {*items.ruled_out, *whole.ruled_out}  # Less, if anomalies are only examples.
-    if whole.satisfies(["read-committed"]):  # Absent rows prove no more against these models.
-        proven -= ALLOW_PHANTOMS.difference(items.ruled_out)
-    ruled_out = tuple(model for model in both.ruled_out if model in proven)
-    return replace(both, ruled_out=ruled_out, strongest=_strongest(ruled_out, both.answers))
+    answers = {**found_rows_only.answers, **with_absent_rows.answers}
+    answers |= {
+        model: answer
+        for model, answer in found_rows_only.answers.items()
+        if model in ALLOW_PHANTOMS
+    }
+
+    proven = _proven_violations(found_rows_only, with_absent_rows)
+    ruled_out = tuple(model for model in ruled_out_by(kinds) if model in proven)
+    return TransactionResult(
+        inferred=with_absent_rows.inferred,
+        findings=findings,
+        kinds=kinds,
+        ruled_out=ruled_out,
+        strongest=_strongest(ruled_out, answers),
+        undecided=(*with_absent_rows.undecided, *found_rows_only.undecided),
+        answers=answers,
+        ambiguity=with_absent_rows.ambiguity or found_rows_only.ambiguity,
+    )
+
+
+def _proven_violations(
+    found_rows_only: TransactionResult, with_absent_rows: TransactionResult
+) -> set[str]:
+    """Return the models that are certainly violated.
+
+    The names of the anomalies may suggest more: if values were written twice, an anomaly may be an
+    example for one choice of writes only.
+    """
+    by_absent_rows = set(with_absent_rows.ruled_out)
+    # An absent row violates a model that allows phantoms only if it violates even read committed.
+    if with_absent_rows.satisfies(["read-committed"]):
+        by_absent_rows -= ALLOW_PHANTOMS
+    return by_absent_rows.union(found_rows_only.ruled_out)
 
 
 def _renamed(finding: Finding, kind: str) -> Finding:
@@ -296,10 +359,10 @@ def _renamed(finding: Finding, kind: str) -> Finding:
     return replace(finding, kind=kind, description=finding.description + remark, headline=headline)
 
 
-def _with_findings(
+def _with_findings_replaced(
     result: TransactionResult, findings: tuple[Finding, ...], kinds: Iterable[str]
 ) -> TransactionResult:
-    """Return ``result`` with other anomalies, and with the models that those rule out."""
+    """Return ``result`` with only these anomalies, and with the models that those rule out."""
     kinds = tuple(dict.fromkeys(kinds))
     ruled_out = ruled_out_by(kinds)
     return replace(
@@ -331,11 +394,11 @@ def analyze(
 
     Cost: O(n log n), plus searches if there are cycles, or if no order is obvious.
     """
-    kind = WORKLOADS[workload]
-    inferred = _infer(columns, kind, assumed)
+    history_kind = WORKLOADS[workload]
+    inferred = _infer(columns, history_kind, assumed)
     if not inferred.writes.repeated.any():
-        return _analyze_once(inferred, kind, models, budget, assumed)
-    return _AmbiguousAnalysis(inferred, kind, models, budget, assumed).result()
+        return _analyze_once(inferred, history_kind, models, budget, assumed)
+    return _AmbiguousAnalysis(inferred, history_kind, models, budget, assumed).result()
 
 
 class _FailedTry(NamedTuple):
@@ -343,6 +406,13 @@ class _FailedTry(NamedTuple):
 
     ruled_out: tuple[str, ...]
     decided: Decisions
+
+
+class _Attempt(NamedTuple):
+    """Decisions that probably explain a history, or the proof that none can, or neither."""
+
+    guess: Decisions | None = None
+    refutation: TransactionResult | None = None
 
 
 class _AmbiguousAnalysis:
@@ -362,24 +432,23 @@ class _AmbiguousAnalysis:
     def __init__(
         self,
         inferred: Inferred,
-        kind: HistoryKind,
+        history_kind: HistoryKind,
         models: Collection[str],
         budget: Budget,
         assumed: KeyAssumptions | None,
     ) -> None:
         self._inferred = inferred
-        self._kind = kind
+        self._history_kind = history_kind
         self._models = models
         self._budget = budget
         self._assumed = assumed
-        self._infer = partial(_infer, kind=kind, assumed=assumed)
+        self._infer = partial(_infer, history_kind=history_kind, assumed=assumed)
         needed = frozenset().union(*map(implied_by, models))
         self._before_final = writes_before_final_reads(inferred, assumed or KeyAssumptions())
         self._ambiguity = ambiguity_of(
             inferred,
-            is_list_append=kind.is_list_append,
-            # Each row is a write, and a final read that began after it was confirmed.
-            final_reads=self._before_final[:, 1],
+            is_list_append=history_kind.is_list_append,
+            final_reads=self._before_final.read,
             # Repeatable read demands the same order as serializability (``EQUIVALENT_MODEL``).
             is_serial="repeatable-read" in needed,
         )
@@ -393,10 +462,9 @@ class _AmbiguousAnalysis:
         if not certain.satisfies(self._models):
             return certain
 
-        guess = self._guess()
-        # A result in place of decisions is the proof that no choice of writes will do.
-        if isinstance(guess, TransactionResult):
-            return guess
+        guess, refutation = self._decide_all_at_once()
+        if refutation is not None:
+            return refutation
 
         with suppress(TimeoutError):
             explained = self._satisfying_result(guess)
@@ -409,7 +477,7 @@ class _AmbiguousAnalysis:
         # Neither validity nor a violation is proven.
         if self._budget.deadline():
             return replace(certain, answers=dict.fromkeys(self._models, Solution.TIME_LIMIT))
-        reads = format_count(len(distinct(self._ambiguity.read)), "read")
+        reads = format_count(len(distinct(self._ambiguity.step_of_sighting)), "read")
         reason = _describe_ambiguity(self._inferred, self._describer())
         return replace(
             certain, ambiguity=f"{reason}: the check left out {reads} with no clear writer"
@@ -425,73 +493,82 @@ class _AmbiguousAnalysis:
         return None if found is None else self._analyze(found)
 
     def _describer(self) -> TxnDescriber:
-        return TxnDescriber(self._inferred, is_list_append=self._kind.is_list_append)
+        return TxnDescriber(self._inferred, is_list_append=self._history_kind.is_list_append)
 
     def _analyze(self, decided: Decisions, *, explain: bool = True) -> TransactionResult:
         inferred = self._infer(self._ambiguity.resolve(decided))
         return _analyze_once(
-            inferred, self._kind, self._models, self._budget, self._assumed, explain=explain
+            inferred, self._history_kind, self._models, self._budget, self._assumed, explain=explain
         )
 
     def _without_choices(self) -> TransactionResult:
         """Return what is wrong whichever writes the reads saw."""
         inferred = self._inferred
         known: tuple[Finding, ...] = ()
-        if not self._kind.is_list_append:
+        if not self._history_kind.is_list_append:
             # Resolving tells the writes apart, so that more dependencies are found.  But a read
             # that it leaves out may contradict its own transaction.
             known = tuple(non_cycle_findings(inferred, self._describer()))
             inferred = self._infer(self._ambiguity.resolve({}))
         return _analyze_once(
-            inferred, self._kind, self._models, self._budget, self._assumed, known=known
+            inferred, self._history_kind, self._models, self._budget, self._assumed, known=known
         )
 
-    def _guess(self) -> Decisions | TransactionResult | None:
-        """Return decisions that probably explain the registers, or the proof that none can.
-
-        Return ``None`` if there is neither a guess nor a proof, so that the caller must search.
-        """
-        if self._kind.is_list_append:
-            return None
+    def _decide_all_at_once(self) -> _Attempt:
+        if self._history_kind.is_list_append:
+            return _Attempt()
         if implied_by("strong-read-committed").issuperset(self._models):
-            # These models let a read be as stale as it likes.
-            choices = enumerate(self._ambiguity.choices)
-            return {
-                i: INITIAL_WRITER if INITIAL_WRITER in writers else writers[0]
-                for i, writers in choices
-            }
+            return _Attempt(guess=self._stalest_decisions())  # These models allow any stale read.
+        return self._solve_registers()
 
-        # Search for an order under the weakest model that has one, and implies all requested ones.
-        model = next(
+    def _stalest_decisions(self) -> Decisions:
+        """Let each read see the initial state if it can, and otherwise its likeliest write."""
+        return {
+            choice: INITIAL_WRITER if INITIAL_WRITER in candidates else candidates[0]
+            for choice, candidates in enumerate(self._ambiguity.candidates_of_choice)
+        }
+
+    def _weakest_total_order_model(self) -> str:
+        """Return the weakest model with a total order that implies all requested models."""
+        return next(
             model
             for model, spec in ORDER_SPECS.items()
-            if spec.kind in ("snapshot", "serial") and implied_by(model).issuperset(self._models)
+            if spec.kind.is_total and implied_by(model).issuperset(self._models)
         )
+
+    def _solve_registers(self) -> _Attempt:
+        """Search for a total order of the transactions, which decides all reads."""
+        model = self._weakest_total_order_model()
         spec = ORDER_SPECS[model]
         new_solver = partial(
             OpenReadSolver, self._ambiguity, self._inferred, self._infer, spec, self._before_final
         )
         solver = new_solver()
-        found = solver.solve(self._budget)
-        # The solver returns decisions if it has found an order, and otherwise a ``Solution``.
-        if not isinstance(found, Solution):
-            return found
+        answer, decisions = solver.solve(self._budget)
+        if answer is Solution.ORDER:
+            return _Attempt(guess=decisions)
         if model not in (EQUIVALENT_MODEL.get(requested, requested) for requested in self._models):
-            return None  # No order for a stronger model proves nothing about those requested.
+            return _Attempt()  # No order for a stronger model proves nothing about those requested.
 
         # The solver took every blind delete for a write. An idle one would conflict with nobody.
-        if found is Solution.NO_ORDER and spec.kind == "snapshot" and (idle := solver.maybe_idle()):
+        is_snapshot = spec.kind is OrderKind.SNAPSHOT
+        if answer is Solution.NO_ORDER and is_snapshot and (idle := solver.maybe_idle()):
             solver = new_solver(left_out=idle)
-            found = solver.solve(self._budget)
-        if found is not Solution.NO_ORDER:
-            return None
+            answer, _ = solver.solve(self._budget)
+        if answer is not Solution.NO_ORDER:
+            return _Attempt()
+        return _Attempt(refutation=self._refutation(solver, spec))
 
+    def _refutation(self, solver: OpenReadSolver, spec: OrderSpec) -> TransactionResult:
+        """Return the result for a history of which ``solver`` has shown that it has no order."""
         self._budget = self._budget.for_evidence()
-        shown = self._analyze(solver.counterexample(self._budget))
-        if shown.satisfies(self._models) or self._budget.deadline():
+        example = self._analyze(solver.counterexample(self._budget))
+        if example.satisfies(self._models) or self._budget.deadline():
+            # No order exists, but the example that we picked does not show that, or time ran out.
+            # So the anomaly is reported without evidence.
             finding = Finding(kind=spec.anomaly, txns=(), description=describe_no_order(spec))
-            return _with_findings(shown, (finding,), (finding.kind,))
-        return _whichever_write(shown, frozenset(ruled_out_by([spec.anomaly])))
+            return _with_findings_replaced(example, (finding,), (finding.kind,))
+        return _whichever_write(example, frozenset(ruled_out_by([spec.anomaly])))
 
     def _holds(self, decided: Decisions) -> bool:
         """Return whether the models hold; raise ``TimeoutError`` if the search must give up."""
@@ -508,7 +585,7 @@ class _AmbiguousAnalysis:
             resolved.seen,
         )
         digest = blake2b(b"".join(part.tobytes() for part in parts)).digest()
-        self._tries_left -= 0.1 if digest in self._cache else 1
+        self._tries_left -= _CACHED_TRY_COST if digest in self._cache else 1
         if digest not in self._cache:
             tried = self._analyze(decided, explain=False)
             self._cache[digest] = tried.satisfies(self._models)
@@ -520,7 +597,9 @@ class _AmbiguousAnalysis:
         """Return the violation that every choice of writes has, if the search tried them all."""
         ruled_out_by_try = [frozenset(failed.ruled_out) for failed in self._failed_tries]
         always_ruled_out = frozenset.intersection(*ruled_out_by_try)
-        if self._kind.is_list_append:  # The search assumed that all reads of a list agree.
+        if self._history_kind.is_list_append:
+            # The search assumed that all reads of a list agree on its order.  So it proves nothing
+            # against the models that let them disagree.
             always_ruled_out &= frozenset(ruled_out_by(["incompatible-order"]))
         if not self._ambiguity.is_complete or always_ruled_out.isdisjoint(self._models):
             return None
@@ -529,7 +608,8 @@ class _AmbiguousAnalysis:
             """Prefer an example with few idle deletes, many decisions and few broken models."""
             ruled_out, decided = failed
             # An idle delete would be described as a read, which its transaction does not have.
-            idle = sum(decided.get(i, EFFECTIVE) != EFFECTIVE for i in self._ambiguity.blind)
+            blind = self._ambiguity.blind_delete_of_choice
+            idle = sum(decided.get(choice, DELETE_WROTE) != DELETE_WROTE for choice in blind)
             return idle, -len(decided), len(ruled_out)
 
         _, mildest = min(self._failed_tries, key=badness)
@@ -549,7 +629,7 @@ def _whichever_write(shown: TransactionResult, ruled_out: frozenset[str]) -> Tra
 
 def _analyze_once(
     inferred: Inferred,
-    kind: HistoryKind,
+    history_kind: HistoryKind,
     models: Collection[str],
     budget: Budget,
     assumed: KeyAssumptions | None,
@@ -562,59 +642,69 @@ def _analyze_once(
     If ``explain`` is false, only decide which of ``models`` are ruled out, without explaining why.
     ``known`` has anomalies that were found before.
     """
-    infer = partial(_infer, kind=kind, assumed=assumed)
+    infer = partial(_infer, history_kind=history_kind, assumed=assumed)
     graph = with_client_orders(inferred)
-    describer = TxnDescriber(inferred, is_list_append=kind.is_list_append)
+    describer = TxnDescriber(inferred, is_list_append=history_kind.is_list_append)
     findings, cycles = _direct_findings(
         inferred,
         graph,
         describer,
         models,
         budget,
-        is_list_append=kind.is_list_append,
+        is_list_append=history_kind.is_list_append,
         explain=explain,
         known=known,
     )
-    broken = ruled_out_by(finding.kind for finding in findings)
+    broken_directly = ruled_out_by(finding.kind for finding in findings)
 
     # A model that nothing has ruled out so far holds only if the transactions can be ordered.
     # For registers only cycles count: a read that is wrong by itself says nothing about the order.
-    known_violated = (
-        broken if kind.is_list_append else ruled_out_by(cycle.name for cycle in cycles.found)
-    )
+    broken_for_orders = broken_directly
+    if not history_kind.is_list_append:
+        broken_for_orders = ruled_out_by(cycle.name for cycle in cycles.found)
     orders = OrderSolver(
-        inferred, graph, budget, is_list_append=kind.is_list_append, broken=known_violated
+        inferred,
+        graph,
+        budget,
+        is_list_append=history_kind.is_list_append,
+        broken=broken_for_orders,
     )
     if cycles.undecided and budget.deadline():  # That no cycle was found then proves nothing.
-        orders.answers = dict.fromkeys(IMPLIES, Solution.TIME_LIMIT) | orders.answers
-    answers = {model: orders.answer(model) for model in models if model not in broken}
+        orders.give_up_open_models()
+    answers = {model: orders.answer(model) for model in models if model not in broken_directly}
     without_order = [model for model, answer in answers.items() if answer is Solution.NO_ORDER]
 
-    # After a violation, decide further models, so that the weakest broken one can be named.
-    # ``levels`` are the requested models without the order of clients, such as serializable for
-    # strict-serializable.
-    levels = []
-    is_invalid = bool(without_order) or not frozenset(broken).isdisjoint(models)
-    if explain and is_invalid:
-        budget = orders.budget = budget.for_evidence()
-        # A stale read must not hide broken isolation: that is another bug, which may have no cycle.
-        levels = [level for level in map(without_client_order, models) if level not in broken]
-    if explain and graph.txn_count <= _ALL_MODELS_TXNS_MAX and (broken or without_order):
-        others = (model for model in IMPLIES if model not in (*broken, *answers))
-        answers |= {model: orders.answer(model, tries_cases=False) for model in others}
+    if explain:
+        is_invalid = bool(without_order) or not frozenset(broken_directly).isdisjoint(models)
+        isolation_levels = []
+        if is_invalid:
+            orders.budget = budget.for_evidence()
+            isolation_levels = _isolation_levels(models, broken_directly)
+        # After any violation, decide all models, so that the weakest broken one can be named.
+        if graph.txn_count <= _ALL_MODELS_TXNS_MAX and (broken_directly or without_order):
+            others = (model for model in IMPLIES if model not in (*broken_directly, *answers))
+            answers |= {model: orders.answer(model, tries_cases=False) for model in others}
 
-    for model in _weakest_without_order(orders, (*without_order, *levels)):
-        if explain:
-            findings.append(
-                explain_no_order(
-                    model, inferred, describer, infer, budget, is_list_append=kind.is_list_append
-                )
+        findings += (
+            explain_no_order(
+                model,
+                inferred,
+                describer,
+                infer,
+                orders.budget,
+                is_list_append=history_kind.is_list_append,
             )
-        else:
-            findings.append(Finding(kind=ANOMALIES[model], txns=(), description=""))
+            for model in _weakest_without_order(orders, (*without_order, *isolation_levels))
+        )
+        # ``_weakest_without_order`` has decided those levels on its way.
+        decided_levels = (level for level in isolation_levels if level in orders.answers)
+        answers = {level: orders.answers[level] for level in decided_levels} | answers
+    else:
+        findings += (
+            Finding(kind=ANOMALIES[model], txns=(), description="")
+            for model in _weakest_without_order(orders, without_order)
+        )
 
-    level_answers = {level: orders.answers[level] for level in levels if level in orders.answers}
-    answers = level_answers | answers
     kinds = _anomaly_kinds(findings, answers)
     ruled_out = ruled_out_by(kinds)
     return TransactionResult(
@@ -626,6 +716,15 @@ def _analyze_once(
         undecided=cycles.undecided,
         answers=answers,
     )
+
+
+def _isolation_levels(models: Iterable[str], broken: Collection[str]) -> list[str]:
+    """Return ``models`` without the order of clients, as far as they are not yet ``broken``.
+
+    For example, strict serializability gives serializability.  These are checked after a violation,
+    because a stale read must not hide broken isolation: that is another bug, and may have no cycle.
+    """
+    return [level for level in map(without_client_order, models) if level not in broken]
 
 
 def _direct_findings(
@@ -641,12 +740,14 @@ def _direct_findings(
 ) -> tuple[list[Finding], Cycles]:
     """Return the anomalies that need no search for an order, and the cycles among them."""
     cyclic = cyclic_edge_mask(graph)
-    rows = [node for node in distinct(graph.src[cyclic]).tolist() if node < graph.txn_count]
+    cyclic_rows = [node for node in distinct(graph.src[cyclic]).tolist() if node < graph.txn_count]
     findings = list(dict.fromkeys((*known, *non_cycle_findings(inferred, describer))))
     # For registers, look only if PRAM or one of its session guarantees was requested. The stronger
     # models have better evidence of their own.
     if is_list_append or not implied_by("pram").isdisjoint(models):
-        findings += session_violations(inferred, describer, rows, is_list_append=is_list_append)
+        findings += session_violations(
+            inferred, describer, cyclic_rows, is_list_append=is_list_append
+        )
 
     cycles = find_cycles(
         graph,
@@ -656,28 +757,40 @@ def _direct_findings(
         requested=models if explain else (),
         deadline=budget.deadline,
     )
-    simplified = simplify_cycles(cycles.found, inferred.columns, describer.ordered_appends)
+    simplified = simplify_cycles(cycles.found, inferred.columns, describer.shows_append_order)
     findings += [cycle_finding(cycle, describer) for cycle in simplified]
 
     if any(finding.kind == "fractured-read" for finding in findings):
         vanished = find_vanishing_txns(
-            inferred, describer, rows, tuple(findings), is_list_append=is_list_append
+            inferred, describer, cyclic_rows, tuple(findings), is_list_append=is_list_append
         )
         findings += islice(vanished, EXAMPLES_MAX)
     return findings, cycles
 
 
-def _infer(columns: TxnColumns, kind: HistoryKind, assumed: KeyAssumptions | None) -> Inferred:
+def _infer(
+    columns: TxnColumns, history_kind: HistoryKind, assumed: KeyAssumptions | None
+) -> Inferred:
     inferred = (
-        infer_from_lists(columns) if kind.is_list_append else infer_from_registers(columns, assumed)
+        infer_from_lists(columns)
+        if history_kind.is_list_append
+        else infer_from_registers(columns, assumed)
     )
-    if not kind.has_all_writes:
-        # Any value may come from elsewhere, but a key that began with one cannot be empty.
-        suspects = np.flatnonzero(inferred.problem_flags & GARBAGE)
-        seen = columns.seen[columns.seen_offset[suspects]].tolist()
-        is_value = np.array([columns.values[version] is not None for version in seen], np.bool_)
-        inferred.problem_flags[suspects[is_value]] &= ~np.uint8(GARBAGE)
+    if not history_kind.has_all_writes:
+        _forgive_unwritten_values(inferred)
     return inferred
+
+
+def _forgive_unwritten_values(inferred: Inferred) -> None:
+    """Clear the ``GARBAGE`` flag of each read that saw a value, which may come from elsewhere.
+
+    A read of nil keeps it, because a key that began with a value cannot be empty.
+    """
+    columns = inferred.columns
+    suspects = np.flatnonzero(inferred.problem_flags & GARBAGE)
+    seen = columns.seen[columns.seen_offset[suspects]].tolist()
+    is_value = np.array([columns.values[version] is not None for version in seen], np.bool_)
+    inferred.problem_flags[suspects[is_value]] &= ~np.uint8(GARBAGE)
 
 
 def _anomaly_kinds(findings: Iterable[Finding], answers: Mapping[str, Solution]) -> tuple[str, ...]:
@@ -740,7 +853,7 @@ def _merge_by_evidence(findings: Iterable[Finding]) -> list[tuple[Finding, tuple
     """Return the first finding for each cycle or read, with all the anomalies that this shows."""
     groups: dict[object, list[Finding]] = {}
     for finding in findings:
-        evidence = finding.steps or (finding.txns, finding.description)
+        evidence = finding.edges or (finding.txns, finding.description)
         groups.setdefault(evidence, []).append(finding)
     return [(same[0], tuple(dict.fromkeys(f.kind for f in same))) for same in groups.values()]
 

@@ -46,16 +46,22 @@ INCOMPATIBLE: Final = 32
 MISORDERED: Final = 64
 """A list shows the appends of one transaction in the wrong order."""
 
-WW: Final = 0
-WR: Final = 1
-RW: Final = 2
-PROCESS: Final = 3
-REALTIME: Final = 4
-"""The kind of an edge A -> B which says that transaction A ended before B began.
+INITIAL_STATE: Final = -1
+"""Stands for the state of a key before all writes, where a version is expected."""
+NO_KEY: Final = -1
+"""The key of a process edge or a realtime edge."""
 
-``PROCESS`` says that one process ran A and then B. ``WW``, ``WR`` and ``RW`` are the write-write,
-write-read and read-write dependencies (Adya 1999).
-"""
+# The kinds of an edge A -> B.  The first three are the dependencies of Adya (1999).
+WW: Final = 0
+"""B overwrote what A wrote."""
+WR: Final = 1
+"""B read what A wrote."""
+RW: Final = 2
+"""B overwrote what A read, so A missed B's write."""
+PROCESS: Final = 3
+"""One process ran A and then B."""
+REALTIME: Final = 4
+"""A ended before B began."""
 AUXILIARY: Final = 5
 """The kind of every edge that leaves an auxiliary node (a graph node that is no transaction).
 
@@ -169,9 +175,9 @@ def bisect_left(ascending: Int32s, value: int, low: int, high: int) -> int:
 
 @jit_helper
 def last_seen(steps: MicroOpArrays, m: int) -> int:
-    """Return the version that read m saw, or the last one of its list; -1 for the initial state."""
+    """Return the version that read m saw, or the last one of its list, or ``INITIAL_STATE``."""
     end = steps.seen_offset[m + 1]
-    return int(steps.seen[end - 1]) if end > steps.seen_offset[m] else -1
+    return int(steps.seen[end - 1]) if end > steps.seen_offset[m] else INITIAL_STATE
 
 
 def index_writes(steps: MicroOpArrays) -> WriteIndex:
@@ -185,7 +191,7 @@ def index_writes(steps: MicroOpArrays) -> WriteIndex:
     writer = np.full(steps.version_count, -1, np.int32)
     final = np.zeros(len(key), np.uint8)
     repeated = np.zeros(steps.version_count, np.uint8)
-    last_txn = np.full(steps.key_count, -1, np.int32)
+    key_written_by = np.full(steps.key_count, -1, np.int32)
     for t in range(len(outcome)):
         # Go backward, so that the first write seen of each key is the transaction's last.
         for m in range(offset[t + 1] - 1, offset[t] - 1, -1):
@@ -194,12 +200,13 @@ def index_writes(steps: MicroOpArrays) -> WriteIndex:
                 continue
             version = steps.argument[m]
             before = writer[version]
-            if before < 0 or (outcome[txn_of[before]] == FAILED and outcome[t] != FAILED):
+            before_failed = before >= 0 and outcome[txn_of[before]] == FAILED
+            if before < 0 or (before_failed and outcome[t] != FAILED):
                 writer[version] = m
             elif outcome[t] != FAILED:
                 repeated[version] = 1
-            final[m] = last_txn[key[m]] != t
-            last_txn[key[m]] = t
+            final[m] = key_written_by[key[m]] != t
+            key_written_by[key[m]] = t
     return WriteIndex(txn_of, writer, final, repeated)
 
 
@@ -238,42 +245,48 @@ def link_fan_outs(fan_outs: FanOuts, node_count: int, edges: EdgeList) -> int:
     A source may also be a target, and must not get a path to itself. So a group with several
     targets gets two rows of auxiliary nodes. For the targets A, B and C, they lead to:
 
-        j        0        1      2
-        row 0    A B C    B C    C
-        row 1    A        A B    A B C
+        j             0        1      2
+        from j on     A B C    B C    C
+        up to j       A        A B    A B C
 
     The source B is then connected to just "C" and "A".
     """
     offset, target = fan_outs.target_offset, fan_outs.target_txn
-    onward = target.copy()  # The node in row 0, or a sole target itself. Row 1 has the next number.
+    # The two nodes of each target.  A sole target needs none, and stands for itself.
+    from_node, up_to_node = target.copy(), target.copy()
     for group, k in enumerate(fan_outs.key):
         if offset[group + 1] - offset[group] < 2:
             continue
         for j in range(offset[group], offset[group + 1]):
-            node = onward[j] = node_count
+            from_here = from_node[j] = node_count
+            up_to_here = up_to_node[j] = node_count + 1
             node_count += 2
-            add_edge(edges, node, target[j], AUXILIARY, k)
-            add_edge(edges, node + 1, target[j], AUXILIARY, k)
+            add_edge(edges, from_here, target[j], AUXILIARY, k)
+            add_edge(edges, up_to_here, target[j], AUXILIARY, k)
             if j > offset[group]:
-                add_edge(edges, node - 2, node, AUXILIARY, k)
-                add_edge(edges, node + 1, node - 1, AUXILIARY, k)
+                add_edge(edges, from_node[j - 1], from_here, AUXILIARY, k)
+                add_edge(edges, up_to_here, up_to_node[j - 1], AUXILIARY, k)
 
-    # Connect each source to the targets after it in row 0, and to those before it in row 1.
+    # Connect each source to all targets; or, if it is one of them, to those after and before it.
     for i, group in enumerate(fan_outs.source_group):
         t, kind = fan_outs.source_txn[i], fan_outs.source_kind[i]
         begin, end = offset[group], offset[group + 1]
         j = bisect_left(target, t, begin, end)
         is_target = j < end and target[j] == t
-        rest = j + 1 if is_target else begin
-        if rest < end:
-            add_edge(edges, t, onward[rest], kind, fan_outs.key[group])
+        first_target = j + 1 if is_target else begin
+        if first_target < end:
+            add_edge(edges, t, from_node[first_target], kind, fan_outs.key[group])
         if is_target and j > begin:
-            add_edge(edges, t, onward[j - 1] + 1, kind, fan_outs.key[group])
+            add_edge(edges, t, up_to_node[j - 1], kind, fan_outs.key[group])
     return node_count
 
 
 def previous_in_session(process: Int64s, session: Int64s, process_count: int) -> Int32s:
-    """Return for each transaction the last earlier one of the process ``session[t]``, or -1."""
+    """Return for each transaction the last earlier one of the process ``session[t]``, or -1.
+
+    ``session[t]`` is t's own process, except for a call that a client left behind at a time-out.
+    That call has a process of its own, and its session is the process of that client.
+    """
     latest = np.full(process_count, -1, np.int32)
     previous = np.full(len(process), -1, np.int32)
     for t in range(len(process)):

@@ -4,6 +4,10 @@ Names and most implications follow Elle (Kingsbury & Alvaro 2020), whose sources
 Adya, Liskov & O'Neil (2000), Cerone, Bernardi & Gotsman (2015), Bailis et al. (2013) and Viotti &
 Vukolic (2016).  Models without "session" or "strong" in their name ignore both real time and the
 order in which each process ran its transactions.
+
+There are two kinds of causal consistency.  Under "causal-cerone", all transactions must agree on
+one order of writes.  Under "causal", the model of sessions, processes may order concurrent writes
+differently.
 """
 
 from __future__ import annotations
@@ -213,9 +217,14 @@ def implied_by(model: str) -> frozenset[str]:
 
 def _forbid_as_phantom(kind: str) -> tuple[str, ...]:
     """Return the weakest models that forbid the anomaly ``kind`` and also forbid phantoms."""
-    forbid = {m for m in IMPLIES if not implied_by(m).isdisjoint(_ITEM_RULES_OUT[kind])}
-    forbid -= ALLOW_PHANTOMS
-    return tuple(model for model in IMPLIES if implied_by(model) & forbid == {model})
+    weakest_for_items = _ITEM_RULES_OUT[kind]
+    forbidding = {model for model in IMPLIES if not implied_by(model).isdisjoint(weakest_for_items)}
+    forbidding -= ALLOW_PHANTOMS
+
+    def is_weakest(model: str) -> bool:
+        return model in forbidding and forbidding.isdisjoint(implied_by(model) - {model})
+
+    return tuple(filter(is_weakest, IMPLIES))
 
 
 RULES_OUT: Final[Mapping[str, tuple[str, ...]]] = MappingProxyType(

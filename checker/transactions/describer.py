@@ -5,12 +5,20 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import Collection, Container, Iterable, Iterator, Sequence
 from itertools import product
-from typing import Final
+from typing import Final, NamedTuple
 
 from msgspec.structs import replace
 
 from hearsay.base.units import Nanos
-from hearsay.checker.transactions.common_jit import PROCESS, RW, WR, WW, WW_INFERRED
+from hearsay.checker.transactions.common_jit import (
+    INITIAL_STATE,
+    NO_KEY,
+    PROCESS,
+    RW,
+    WR,
+    WW,
+    WW_INFERRED,
+)
 from hearsay.checker.transactions.cycles.classes import CycleEdge
 from hearsay.checker.transactions.inference.base import Inferred
 from hearsay.histories.calls.call import Ok, Read, Scan, answered_steps, as_txn, rows_of
@@ -28,6 +36,8 @@ from hearsay.histories.text.notation import (
 
 _ELEMENTS_SHOWN: Final = 12
 """At most this many elements of a list are shown; earlier ones are cut off."""
+_ELEMENTS_AFTER_FOCUS: Final = 2
+"""If a list is cut around an element of interest, this many are shown after it."""
 _STEPS_SHOWN: Final = 5
 """A transaction with more steps than this is shown with only its steps on the anomaly's keys."""
 
@@ -37,13 +47,27 @@ OTHER_READS: Final = "the order of writes that the reads of other transactions s
 _ASSUMED: Final = " (assuming that each key is sequential or linearizable)"
 
 
+class _StepText(NamedTuple):
+    """The description of a step, and the name of its key; a scan has no single key."""
+
+    key: str | None
+    text: str
+
+
+class MissedWritePhrases(NamedTuple):
+    """The two halves of a sentence about an rw edge; ``how_known`` may be empty."""
+
+    what: str
+    how_known: str
+
+
 class TxnDescriber:
     """Describes the transactions of one history.
 
     The methods take numbers from ``TxnColumns``, the history as arrays. A ``row`` is a transaction,
     a ``micro_op`` one read or write in it, and a ``key`` an index into the names of keys. A
-    ``version`` is one value of one key, or -1 for the state before all writes. A ``step`` of a
-    cycle is an edge between two rows.
+    ``version`` is one value of one key, or ``INITIAL_STATE``.  A *step* is a micro-operation, and
+    an ``edge`` is a dependency between two rows.
 
     Args:
         inferred: The history and its dependencies.
@@ -92,32 +116,32 @@ class TxnDescriber:
             self._list_steps(row, focus) if self._is_list_append else self._register_steps(row)
         )
         if keys is None or len(steps) <= _STEPS_SHOWN:
-            return "; ".join(text for _, text in steps)
+            return "; ".join(step.text for step in steps)
 
-        # A scan has the key ``None``, and is always shown.
-        names = {None, *(self._columns.keys[key] for key in keys if key >= 0)}
-        shown = [text for name, text in steps if name in names]
+        names = {self._columns.keys[key] for key in keys if key != NO_KEY}
+        shown = [step.text for step in steps if step.key is None or step.key in names]
         if len(shown) < len(steps):
             shown.append(f"... ({format_count(len(steps) - len(shown), 'step')} on other keys)")
         return "; ".join(shown)
 
-    def _list_steps(self, row: int, focus: Container[int]) -> Iterator[tuple[str | None, str]]:
-        """Yield the key and the description of each step of a transaction on lists."""
+    def _list_steps(self, row: int, focus: Container[int]) -> Iterator[_StepText]:
+        """Describe each step of a transaction on lists."""
         columns = self._columns
         for micro_op in self.micro_ops(row):
             name = columns.keys[columns.key[micro_op]]
             key = describe_key(name)
             if columns.f[micro_op] != READ:
-                yield name, f"append {key} {self.value(int(columns.argument[micro_op]))}"
+                yield _StepText(name, f"append {key} {self.value(int(columns.argument[micro_op]))}")
             elif columns.outcome[row] != OK:
-                yield name, f"read {key}"
+                yield _StepText(name, f"read {key}")
             else:
-                hidden = self.versions_read(micro_op)[:-_ELEMENTS_SHOWN]
-                up_to = next((version for version in hidden if version in focus), None)
-                yield name, f"read {key} -> {self.describe_read(micro_op, up_to)}"
+                # If an element of interest would be cut off, show the list around it.
+                cut_off = self.versions_read(micro_op)[:-_ELEMENTS_SHOWN]
+                focused = next((version for version in cut_off if version in focus), None)
+                yield _StepText(name, f"read {key} -> {self.describe_read(micro_op, focused)}")
 
-    def _register_steps(self, row: int) -> Iterator[tuple[str | None, str]]:
-        """Yield the key (``None`` for a scan) and the description of each step that was sent."""
+    def _register_steps(self, row: int) -> Iterator[_StepText]:
+        """Describe each step of a transaction on registers, as it was sent."""
         op = self._columns.ops[row]
         is_answered = type(op.outcome) is Ok
         for step, answer in answered_steps(as_txn(op.call), op.outcome):
@@ -125,16 +149,16 @@ class TxnDescriber:
             if type(step) is Scan:
                 rows = [f"{describe_key(k)}: {describe_value(v)}" for k, v in rows_of(answer)]
                 found = f" -> {{{excerpt(rows, (), _ELEMENTS_SHOWN)}}}" if is_answered else ""
-                yield None, describe_scan(step) + found
+                yield _StepText(None, describe_scan(step) + found)
             elif type(step) is Read and is_answered:
-                yield name, f"read {describe_key(name)} -> {describe_value(answer)}"
+                yield _StepText(name, f"read {describe_key(name)} -> {describe_value(answer)}")
             else:
-                yield name, describe_call(replace(step, key=name))
+                yield _StepText(name, describe_call(replace(step, key=name)))
 
     def _where_read(self, row: int, key: int) -> str:
         """Return " in a scan" if a transaction on registers read ``key`` in no other way."""
         # A history that ``subhistory`` has reduced has no ``ops``.
-        if self._is_list_append or not self._columns.ops:
+        if not self._columns.ops:
             return ""
         op, name = self._columns.ops[row], self._columns.keys[key]
         steps = steps_of(op.call)
@@ -167,7 +191,11 @@ class TxnDescriber:
 
         initial = columns.initial[columns.key[micro_op]]
         first = initial if isinstance(initial, tuple) else ()
-        end = versions.index(up_to) + 3 if up_to in versions else len(versions)
+        end = (
+            versions.index(up_to) + 1 + _ELEMENTS_AFTER_FOCUS
+            if up_to in versions
+            else len(versions)
+        )
         elements = [*first, *(columns.values[version] for version in versions[:end])]
         shown = [describe_value(element) for element in elements[-_ELEMENTS_SHOWN:]]
         if len(elements) > _ELEMENTS_SHOWN:
@@ -187,7 +215,7 @@ class TxnDescriber:
         version = self.last_seen(micro_op)
         return (
             self._is_list_append
-            and version >= 0
+            and version != INITIAL_STATE
             and isinstance(self._columns.values[version], tuple)
         )
 
@@ -198,10 +226,10 @@ class TxnDescriber:
     def last_seen(self, micro_op: int) -> int:
         """Return the version that read ``micro_op`` saw; for a list, that of its last element.
 
-        Return -1 if the read saw nil or an empty list.
+        Return ``INITIAL_STATE`` if the read saw nil or an empty list.
         """
         start, end = self._columns.seen_offset[micro_op], self._columns.seen_offset[micro_op + 1]
-        return int(self._columns.seen[end - 1]) if end > start else -1
+        return int(self._columns.seen[end - 1]) if end > start else INITIAL_STATE
 
     def versions_read(self, micro_op: int) -> list[int]:
         """Return the versions that the read ``micro_op`` saw."""
@@ -273,54 +301,55 @@ class TxnDescriber:
             if columns.f[micro_op] == READ and columns.key[micro_op] == key
         ]
 
-    def dependency(self, step: CycleEdge, names: Sequence[str]) -> str:
+    def dependency(self, edge: CycleEdge, names: Sequence[str]) -> str:
         """Explain one edge of a cycle in a sentence: ``T1 must precede T2: ...``.
 
         ``names`` has the labels for the earlier and the later transaction.
         """
         one, other = names
         prefix = f"{one} must precede {other}: "
-        if step.kind in (WW, WW_INFERRED):
-            return prefix + self._describe_ww(step, one, other)
-        if step.kind == WR:
-            return prefix + self._describe_wr(step, one, other)
-        if step.kind == RW:
-            return prefix + "".join(self.describe_rw(step, one, other))
-        if step.kind == PROCESS:
-            return f"{prefix}process {self._columns.process[step.src]} executed {one}, then {other}"
+        if edge.kind in (WW, WW_INFERRED):
+            return prefix + self._describe_ww(edge, one, other)
+        if edge.kind == WR:
+            return prefix + self._describe_wr(edge, one, other)
+        if edge.kind == RW:
+            return prefix + "".join(self.describe_rw(edge, one, other))
+        if edge.kind == PROCESS:
+            return f"{prefix}process {self._columns.process[edge.src]} executed {one}, then {other}"
 
-        ended, began = self._columns.completed[step.src], self._columns.invoked[step.dst]
-        last = int(self._columns.index[step.dst])
+        ended, began = self._columns.completed[edge.src], self._columns.invoked[edge.dst]
+        last = int(self._columns.index[edge.dst])
         clock = formatter_for_times((Nanos(int(ended)), Nanos(int(began))), last)
         return (
             f"{prefix}{one} ended at {clock(Nanos(int(ended)))}, "
             f"before {other} began at {clock(Nanos(int(began)))}"
         )
 
-    def is_self_evident(self, step: CycleEdge) -> bool:
+    def is_self_evident(self, edge: CycleEdge) -> bool:
         """Return whether the two transactions of an edge show it without the help of others."""
-        if self._columns.outcome[step.src] != OK and step.kind != WR:
+        if self._columns.outcome[edge.src] != OK and edge.kind != WR:
             return False  # Only another transaction's read shows that this one committed.
-        if step.kind in (WW, WW_INFERRED):
-            earlier = self.writes(step.src, step.key)
-        elif step.kind == RW and not self._is_list_append:
-            earlier = list(map(self.last_seen, self.external_reads(step.src, step.key)))
+        if edge.kind in (WW, WW_INFERRED):
+            earlier_versions = self.writes(edge.src, edge.key)
+        elif edge.kind == RW and not self._is_list_append:
+            earlier_versions = list(map(self.last_seen, self.external_reads(edge.src, edge.key)))
         else:
             return True
         # The later writer has read the earlier version, or that is the initial one.
         return any(
-            version < 0 or self._overwrote(step.dst, step.key, version) is not None
-            for version in earlier
+            version == INITIAL_STATE
+            or self._version_written_over(edge.dst, edge.key, version) is not None
+            for version in earlier_versions
         )
 
-    def _describe_ww(self, step: CycleEdge, one: str, other: str) -> str:
+    def _describe_ww(self, edge: CycleEdge, one: str, other: str) -> str:
         if self._is_list_append:
-            return self._describe_append_order(step, one, other)
-        key = self.key(step.key)
-        later = self.writes(step.dst, step.key)
-        earlier = self.writes(step.src, step.key)
+            return self._describe_append_order(edge, one, other)
+        key = self.key(edge.key)
+        later = self.writes(edge.dst, edge.key)
+        earlier = self.writes(edge.src, edge.key)
         for version in reversed(earlier):
-            if (successor := self._overwrote(step.dst, step.key, version)) is not None:
+            if (successor := self._version_written_over(edge.dst, edge.key, version)) is not None:
                 old, new = self.value(version), self.value(successor)
                 return (
                     f"{other} read {key} -> {old}, which {one} wrote, and overwrote it with {new}"
@@ -329,27 +358,31 @@ class TxnDescriber:
         reason = self._why_later(later[-1])
         return f"{one} wrote {old} to {key}, and {other} overwrote it with {new}{reason}"
 
-    def ordered_appends(self, step: CycleEdge) -> list[tuple[int, int]]:
+    def ordered_appends(self, edge: CycleEdge) -> list[tuple[int, int]]:
         """Return the pairs of appends that a read shows in the order of a ww edge; else []."""
-        if not self._is_list_append or step.kind not in (WW, WW_INFERRED) or step.src == step.dst:
+        if not self._is_list_append or edge.kind not in (WW, WW_INFERRED) or edge.src == edge.dst:
             return []
         position = self._inferred.position
-        pairs = product(self.writes(step.src, step.key), self.writes(step.dst, step.key))
+        pairs = product(self.writes(edge.src, edge.key), self.writes(edge.dst, edge.key))
         return [(a, b) for a, b in pairs if 0 <= position[a] < position[b]]
 
-    def _describe_append_order(self, step: CycleEdge, one: str, other: str) -> str:
+    def shows_append_order(self, edge: CycleEdge) -> bool:
+        """Return whether ``edge`` is a ww edge whose order a read of the list shows."""
+        return bool(self.ordered_appends(edge))
+
+    def _describe_append_order(self, edge: CycleEdge, one: str, other: str) -> str:
         """Name two appends that show the order of a ww edge.
 
         The appends of two transactions may be interleaved, so not every pair of them shows it.
         """
-        key, position = self.key(step.key), self._inferred.position
-        later = self.writes(step.dst, step.key)
-        seen = [v for v in self.writes(step.src, step.key) if position[v] >= 0]
-        if pairs := self.ordered_appends(step):
+        key, position = self.key(edge.key), self._inferred.position
+        later = self.writes(edge.dst, edge.key)
+        seen = [v for v in self.writes(edge.src, edge.key) if position[v] >= 0]
+        if pairs := self.ordered_appends(edge):
             first, second = min(pairs, key=lambda pair: position[pair[1]] - position[pair[0]])
             return (
                 f"{other} appended {self.value(second)} to {key} after {one} appended "
-                f"{self.value(first)}, as {self._describe_longest_read(step.key, second)} shows"
+                f"{self.value(first)}, as {self._describe_longest_read(edge.key, second)} shows"
             )
         unseen = next(v for v in later if position[v] < 0)
         return (
@@ -363,61 +396,80 @@ class TxnDescriber:
             return _ASSUMED
         return f", as the final read in op {self._columns.index[reader]} shows"
 
-    def _describe_wr(self, step: CycleEdge, one: str, other: str) -> str:
-        written = self.writes(step.src, step.key)
-        for micro_op in self.all_reads(step.dst, step.key):
-            own = self.writes(step.dst, step.key) if self._is_list_append else ()
-            version = next((v for v in self.versions_read(micro_op)[::-1] if v not in own), -1)
-            if version not in written:
+    def _describe_wr(self, edge: CycleEdge, one: str, other: str) -> str:
+        written = self.writes(edge.src, edge.key)
+        for micro_op in self.all_reads(edge.dst, edge.key):
+            version = self._last_foreign_version(micro_op, edge.dst, edge.key)
+            if version is None or version not in written:
                 continue
 
-            read = f"{other} read {self.key(step.key)} -> {self.describe_read(micro_op)}"
+            read = f"{other} read {self.key(edge.key)} -> {self.describe_read(micro_op)}"
             if not self._is_list_append:
                 return f"{read}, which {one} wrote"
             is_last = version == self.last_seen(micro_op)
             element = "last element" if is_last else self.value(version)
             return f"{read}, whose {element} was appended by {one}"
-        raise AssertionError(f"no read justifies the wr edge {step}")
+        raise AssertionError(f"no read justifies the wr edge {edge}")
 
-    def describe_rw(self, step: CycleEdge, one: str, other: str) -> tuple[str, str]:
-        """Return two phrases for an rw edge: which write the read missed, and how that is known.
+    def _last_foreign_version(self, micro_op: int, row: int, key: int) -> int | None:
+        """Return the last version that a read of ``row`` saw, not counting its own appends."""
+        own_appends = self.writes(row, key) if self._is_list_append else ()
+        newest_first = reversed(self.versions_read(micro_op))
+        return next((version for version in newest_first if version not in own_appends), None)
+
+    def describe_rw(self, edge: CycleEdge, one: str, other: str) -> MissedWritePhrases:
+        """Say which write the read of an rw edge missed, and how that is known.
 
         ``one`` is the name to use for the reader, ``other`` that for the writer.
         """
-        later = self.writes(step.dst, step.key)
-        key = self.key(step.key)
-        assumed = None
-        for micro_op in self.external_reads(step.src, step.key):
+        if self._is_list_append:
+            return self._describe_list_rw(edge, one, other)
+        return self._describe_register_rw(edge, one, other)
+
+    def _describe_list_rw(self, edge: CycleEdge, one: str, other: str) -> MissedWritePhrases:
+        position = self._inferred.position
+        appended = self.writes(edge.dst, edge.key)
+        unseen = [version for version in appended if position[version] < 0]
+        for micro_op in self.external_reads(edge.src, edge.key):
+            last = self.last_seen(micro_op)
+            last_position = -1 if last == INITIAL_STATE else int(position[last])
+            missed = [version for version in appended if position[version] > last_position]
+            read = f"{one} read {self.key(edge.key)} -> {self.describe_read(micro_op)}"
+            if missed:
+                what = f"{read}, without the {self.value(missed[0])} that {other} appended"
+                longest = self._describe_longest_read(edge.key, missed[0])
+                return MissedWritePhrases(what, f", as {longest} shows")
+            if unseen:
+                what = f"{read}, without the {self.value(unseen[0])} that {other} appended"
+                return MissedWritePhrases(what, " (no read ever saw it)")
+        raise AssertionError(f"no read justifies the rw edge {edge}")
+
+    def _describe_register_rw(self, edge: CycleEdge, one: str, other: str) -> MissedWritePhrases:
+        written = self.writes(edge.dst, edge.key)
+        where = self._where_read(edge.src, edge.key)
+        fallback = None
+        for micro_op in self.external_reads(edge.src, edge.key):
             version = self.last_seen(micro_op)
-            where = self._where_read(step.src, step.key)
-            read = f"{one} read {key} -> {self.describe_read(micro_op)}{where}"
-            if self._is_list_append:
-                at = int(self._inferred.position[version]) if version >= 0 else -1
-                missed = [v for v in later if self._inferred.position[v] > at]
-                unseen = [v for v in later if self._inferred.position[v] < 0]
-                if missed:
-                    what = f"{read}, without the {self.value(missed[0])} that {other} appended"
-                    return what, f", as {self._describe_longest_read(step.key, missed[0])} shows"
-                if unseen:
-                    what = f"{read}, without the {self.value(unseen[0])} that {other} appended"
-                    return what, " (no read ever saw it)"
-            elif version not in later:
-                what = f"{read}, not the {self.value(later[-1])} that {other} wrote"
-                if version < 0:
-                    return what, ""
-                if self._overwrote(step.dst, step.key, version) is not None:
-                    return what, f" after also reading {self.value(version)}"
-                # Another read of the same transaction may show the order without any assumption.
-                assumed = assumed or (what, f" later{self._why_later(later[-1])}")
-        assert assumed is not None, f"no read justifies the rw edge {step}"
-        return assumed
+            if version in written:
+                continue
+            read = f"{one} read {self.key(edge.key)} -> {self.describe_read(micro_op)}{where}"
+            what = f"{read}, not the {self.value(written[-1])} that {other} wrote"
+            if version == INITIAL_STATE:
+                return MissedWritePhrases(what, "")
+            if self._version_written_over(edge.dst, edge.key, version) is not None:
+                return MissedWritePhrases(what, f" after also reading {self.value(version)}")
+            # Another read of the same transaction may show the order without any assumption.
+            if fallback is None:
+                fallback = MissedWritePhrases(what, f" later{self._why_later(written[-1])}")
+        assert fallback is not None, f"no read justifies the rw edge {edge}"
+        return fallback
 
     def _describe_longest_read(self, key: int, version: int) -> str:
         micro_op = int(self._inferred.longest_read[key])
         op = self._columns.index[self._inferred.writes.txn_of[micro_op]]
         return f"the read of {self.key(key)} -> {self.describe_read(micro_op, version)} in op {op}"
 
-    def _overwrote(self, row: int, key: int, version: int) -> int | None:
+    def _version_written_over(self, row: int, key: int, version: int) -> int | None:
         """Return what a transaction wrote last to ``key`` after it had read ``version`` there."""
         columns = self._columns
         has_read, written = False, None
@@ -442,13 +494,13 @@ class TxnDescriber:
         for number, row in enumerate(rows, start=1):
             yield f"T{number} = {self.label(row, keys, focus)}"
 
-    def describe_cycle(self, steps: Sequence[CycleEdge]) -> Iterator[str]:
+    def describe_cycle(self, edges: Sequence[CycleEdge]) -> Iterator[str]:
         """Yield a line for each transaction of a cycle, then one for each dependency."""
-        yield from self.legend((step.src for step in steps), {step.key for step in steps})
-        name = {step.src: f"T{number}" for number, step in enumerate(steps, start=1)}
-        for step in steps[:-1]:
-            yield self.dependency(step, (name[step.src], name[step.dst]))
-        yield f"But {self.dependency(steps[-1], (name[steps[-1].src], name[steps[-1].dst]))}"
+        yield from self.legend((edge.src for edge in edges), {edge.key for edge in edges})
+        name = {edge.src: f"T{number}" for number, edge in enumerate(edges, start=1)}
+        for edge in edges[:-1]:
+            yield self.dependency(edge, (name[edge.src], name[edge.dst]))
+        yield f"But {self.dependency(edges[-1], (name[edges[-1].src], name[edges[-1].dst]))}"
 
 
 def describe_scan(scan: Scan) -> str:

@@ -17,17 +17,17 @@ The stock workloads stay below this number for 45 s at 400 calls a second.
 _unregistered_helpers: Final[set[Callable[..., object]]] = set()
 
 
-def sized(function: _Function, steps: int) -> _Function:
+def sized(function: _Function, work: int) -> _Function:
     """Return a JIT function: compiled for a large job, and as plain Python for a small one.
 
     Once the compiler is loaded, it is used for small jobs too.
 
     Args:
         function: A function of a module ``*_jit``.
-        steps: Roughly how many array elements the whole job visits, of which this call may be a
+        work: Roughly how many array elements the whole job visits, of which this call may be a
             part. A search cannot know that, and goes by how many it has visited so far.
     """
-    if steps < COMPILE_STEPS_MIN and not _compiled.cache_info().currsize:
+    if work < COMPILE_STEPS_MIN and not _compiled.cache_info().currsize:
         return function
     compiled: _Function = _compiled(function)
     return compiled

@@ -12,9 +12,11 @@ test makes sure of that), and otherwise the scan is *undecided*.
 from __future__ import annotations
 
 from bisect import bisect_left
-from collections.abc import Hashable, Sequence
+from collections.abc import Hashable, Iterator, Sequence
 from dataclasses import replace
+from enum import Enum, auto
 from itertools import islice, takewhile
+from typing import Any, NamedTuple
 
 from hearsay.histories.calls.call import (
     Failed,
@@ -38,25 +40,37 @@ def has_scans(history: History) -> bool:
     return any(type(step) is Scan for call in calls for step in steps_of(call))
 
 
+class _ScanInTxn(NamedTuple):
+    """A scan and its answer, after the ``earlier`` steps of its transaction and their answers."""
+
+    earlier: list[tuple[Any, Value]]
+    scan: Scan
+    answer: Value
+
+
+def _scan_at(op: Op, position: int) -> _ScanInTxn:
+    *earlier, (scan, answer) = islice(answered_steps(op.call, op.outcome), position + 1)
+    assert isinstance(scan, Scan)
+    return _ScanInTxn(earlier, scan, answer)
+
+
 def item_reads(op: Op, position: int) -> list[tuple[str, Value]]:
     """Return the reads of a scan that count even where phantoms are allowed.
 
     These are the rows that it found, and the absence of the ``known_rows_missed``.  With a
     predicate, such a row need not be absent, since it may hold another value now.
     """
-    scan, answer = next(islice(answered_steps(op.call, op.outcome), position, None))
-    assert isinstance(scan, Scan)
+    _, scan, answer = _scan_at(op, position)
     absent = () if scan.where else known_rows_missed(op, position)
     return rows_of(answer) + [(key, None) for key in absent]
 
 
 def known_rows_missed(op: Op, position: int) -> dict[str, Value]:
     """Return the matching rows that a scan lacks, although its transaction read or wrote them."""
-    *before, (scan, answer) = islice(answered_steps(op.call, op.outcome), position + 1)
-    assert isinstance(scan, Scan)
+    earlier, scan, answer = _scan_at(op, position)
 
     known: dict[str, Value] = {}
-    for step, seen in before:
+    for step, seen in earlier:
         if type(step) is Scan:
             if not step.where:  # It has shown that all other keys in its range are absent.
                 known = {key: value for key, value in known.items() if not step.covers(key)}
@@ -67,6 +81,13 @@ def known_rows_missed(op: Op, position: int) -> dict[str, Value]:
     found = dict(rows_of(answer))
     expected = (key for key, value in known.items() if scan.covers(key) and scan.selects(value))
     return {key: known[key] for key in expected if key not in found}
+
+
+class _NoRead(Enum):
+    """Why a key that a scan did not return does not count as read."""
+
+    NEVER_MATCHES = auto()  # The scan depends on none of the key's writes.
+    UNDECIDED = auto()  # The history leaves open what the key held.
 
 
 class ScannedKeys:
@@ -92,36 +113,49 @@ class ScannedKeys:
 
     def reads(self, op: Op, position: int) -> list[tuple[str, Value]]:
         """Return the (key, value) pairs that the scan at ``position`` in ``op`` read."""
-        *before, (scan, answer) = islice(answered_steps(op.call, op.outcome), position + 1)
-        assert isinstance(scan, Scan)
+        earlier, scan, answer = _scan_at(op, position)
         rows = rows_of(answer)
         found = {key for key, _ in rows}
         for key, value in rows:
             if scan.selects(value) is None:  # Hearsay cannot evaluate the predicate on this value.
-                self.undecided = self.undecided or (scan, key)
+                self._note_undecided(scan, key)
 
         # Add a read for each key in the range that the scan did not return.
-        own = {step.key: step.value for step, _ in before if type(step) is Write}
-        indices = range(bisect_left(self._keys, scan.key), len(self._keys))
-        for key in takewhile(scan.covers, map(self._keys.__getitem__, indices)):
-            if key not in found:
-                values = [own[key]] if key in own else list(self._values[key].values())
-                rows += ((key, value) for value in self._hidden_value(scan, key, values))
+        own = {step.key: step.value for step, _ in earlier if type(step) is Write}
+        for key in self._keys_in_range(scan):
+            if key in found:
+                continue
+            values = [own[key]] if key in own else list(self._values[key].values())
+            hidden = _hidden_value(scan, values)
+            if not isinstance(hidden, _NoRead):
+                rows.append((key, hidden))
+            elif hidden is _NoRead.UNDECIDED:
+                self._note_undecided(scan, key)
         return rows
 
-    def _hidden_value(self, scan: Scan, key: str, values: Sequence[Value]) -> Sequence[Value]:
-        """Return which of ``values`` a key held that the scan did not return, if that is clear."""
-        if not scan.where:
-            return (None,)
+    def _keys_in_range(self, scan: Scan) -> Iterator[str]:
+        from_first = range(bisect_left(self._keys, scan.key), len(self._keys))
+        return takewhile(scan.covers, map(self._keys.__getitem__, from_first))
 
-        hidden = [value for value in values if not scan.selects(value)]
-        is_known = None not in map(scan.selects, hidden)
-        if is_known and len(hidden) == len(values):
-            return ()  # The key never matches, so the scan depends on none of its writes.
-        if len(hidden) > 1 or not is_known:
-            self.undecided = self.undecided or (scan, key)
-            return ()
-        return hidden or (None,)  # If every value matches, the key looks deleted.
+    def _note_undecided(self, scan: Scan, key: str) -> None:
+        if self.undecided is None:
+            self.undecided = scan, key
+
+
+def _hidden_value(scan: Scan, values: Sequence[Value]) -> Value | _NoRead:
+    """Return which of its possible ``values`` a key held that the scan did not return."""
+    if not scan.where:
+        return None
+
+    # ``selects`` returns ``None`` if it cannot evaluate the predicate.
+    may_not_match = [value for value in values if scan.selects(value) is not True]
+    if None in map(scan.selects, may_not_match):
+        return _NoRead.UNDECIDED
+    if len(may_not_match) == len(values):
+        return _NoRead.NEVER_MATCHES
+    if not may_not_match:
+        return None  # Every value matches, so the key looks deleted.
+    return may_not_match[0] if len(may_not_match) == 1 else _NoRead.UNDECIDED
 
 
 def with_final_scans_as_reads(history: History) -> History:

@@ -14,11 +14,12 @@ from __future__ import annotations
 from collections import defaultdict
 from collections.abc import Iterable, Iterator
 from dataclasses import dataclass, field
+from typing import NamedTuple
 
 import numpy as np
 
 from hearsay.checker.transactions.anomalies import Finding
-from hearsay.checker.transactions.common_jit import INTERMEDIATE
+from hearsay.checker.transactions.common_jit import INITIAL_STATE, INTERMEDIATE
 from hearsay.checker.transactions.describer import OTHER_READS, TxnDescriber
 from hearsay.checker.transactions.inference.base import Inferred
 from hearsay.histories.columns.txn_columns import OK
@@ -27,18 +28,25 @@ _NO_TXN = -1
 _READ_GUARANTEES = ("monotonic-reads", "read-your-writes")
 
 
+class _Violation(NamedTuple):
+    """A broken ``guarantee``, the earlier transaction involved, and a phrase on what is wrong."""
+
+    guarantee: str
+    earlier_row: int
+    description: str
+
+
 @dataclass(slots=True)
 class _ListSession:
     """One process's progress in one list: how far it has read, and where it last appended.
 
-    ``read`` is the length of the longest list that the process read, and ``written`` the highest
-    position of an element that it appended. ``read_by`` and ``written_by`` are the transactions
-    that did so.
+    ``read_by`` and ``written_by`` are the transactions that got so far.  Positions count from 0, so
+    a read shows an append only if its length exceeds that position.
     """
 
-    read: int = 0
+    longest_read_length: int = 0
     read_by: int = _NO_TXN
-    written: int = -1
+    last_append_position: int = -1
     written_by: int = _NO_TXN
 
 
@@ -46,14 +54,14 @@ class _ListSession:
 class _RegisterSession:
     """The versions of one register that a process has left behind by reading, and by writing.
 
-    Each maps to the transaction that read or wrote a later version. The initial state is -1.
+    Each maps to the transaction that read or wrote a later version.
 
-    For example, T1 reads x -> 2, whose writer had read x -> 1. Then ``read`` maps the version of 1
-    and the initial state to T1, and a later read of either violates monotonic reads.
+    For example, T1 reads x -> 2, whose writer had read x -> 1.  Then ``older_than_read`` maps the
+    version of 1 and ``INITIAL_STATE`` to T1, and a later read of either violates monotonic reads.
     """
 
-    read: dict[int, int] = field(default_factory=dict)
-    written: dict[int, int] = field(default_factory=dict)
+    older_than_read: dict[int, int] = field(default_factory=dict)
+    older_than_written: dict[int, int] = field(default_factory=dict)
 
 
 def session_violations(
@@ -70,8 +78,8 @@ def session_violations(
     Cost: linear in the micro-operations of the transactions that are examined.
     """
     columns = inferred.columns
-    sessions = defaultdict[tuple[int, int], _ListSession](_ListSession)
-    superseded = defaultdict[tuple[int, int], _RegisterSession](_RegisterSession)
+    list_sessions = defaultdict[tuple[int, int], _ListSession](_ListSession)
+    register_sessions = defaultdict[tuple[int, int], _RegisterSession](_RegisterSession)
     reported: set[tuple[str, int, int]] = set()
     for row in sorted({*rows, *_sessions_with_intermediate_reads(inferred)}):
         process = int(columns.session[row])
@@ -80,20 +88,22 @@ def session_violations(
             if inferred.unordered[key]:
                 continue
             violations = (
-                _list_violations(inferred, describer, row, key, sessions[process, key])
+                _list_violations(inferred, describer, row, key, list_sessions[process, key])
                 if is_list_append
-                else _register_violations(inferred, describer, row, key, superseded[process, key])
+                else _register_violations(
+                    inferred, describer, row, key, register_sessions[process, key]
+                )
             )
-            for guarantee, before, description in violations:
+            for guarantee, earlier_row, description in violations:
                 if (guarantee, process, key) not in reported:
                     reported.add((guarantee, process, key))
                     # A list shows by itself what it lacks, but not where an append has landed.
                     is_self_evident = is_list_append and guarantee in _READ_GUARANTEES
                     yield Finding(
                         kind=f"{guarantee}-violation",
-                        txns=(before, row),
+                        txns=(earlier_row, row),
                         description=f"process {process} executed T1 and then T2, {description}",
-                        details=tuple(describer.legend((before, row))),
+                        details=tuple(describer.legend((earlier_row, row))),
                         given="" if is_self_evident else OTHER_READS,
                     )
 
@@ -115,11 +125,8 @@ def _sessions_with_intermediate_reads(inferred: Inferred) -> list[int]:
 
 def _list_violations(
     inferred: Inferred, describer: TxnDescriber, row: int, key: int, session: _ListSession
-) -> Iterator[tuple[str, int, str]]:
-    """Yield the guarantees that transaction ``row`` breaks on ``key``, and update ``session``.
-
-    Each item is (the guarantee, the earlier transaction involved, a phrase on what is wrong).
-    """
+) -> Iterator[_Violation]:
+    """Yield the guarantees that transaction ``row`` breaks on ``key``, and update ``session``."""
     name = describer.key(key)
     reads = describer.all_reads(row, key) if inferred.columns.outcome[row] == OK else []
     lengths = [describer.length(m) for m in reads]
@@ -127,52 +134,62 @@ def _list_violations(
         version for version in describer.writes(row, key) if not inferred.writes.repeated[version]
     ]
     # An append that nobody saw comes after all others.
-    last = len(inferred.position)
+    after_all = len(inferred.position)
     positions = [
-        position if position >= 0 else last for position in inferred.position[unique].tolist()
+        position if position >= 0 else after_all for position in inferred.position[unique].tolist()
     ]
 
     for length in lengths:
-        if length < session.read:
+        if length < session.longest_read_length:
             description = f"which read a shorter list from {name} than T1 did"
-            yield "monotonic-reads", session.read_by, description
-        if length <= session.written:
+            yield _Violation("monotonic-reads", session.read_by, description)
+        if length <= session.last_append_position:
             description = f"which did not see what T1 had appended to {name}"
-            yield "read-your-writes", session.written_by, description
+            yield _Violation("read-your-writes", session.written_by, description)
     for position in positions:
-        if position < session.written:
+        if position < session.last_append_position:
             description = f"whose append to {name} comes before that of T1"
-            yield "monotonic-writes", session.written_by, description
-        if position < session.read:
+            yield _Violation("monotonic-writes", session.written_by, description)
+        if position < session.longest_read_length:
             description = f"whose append to {name} did not land after everything that T1 had read"
-            yield "writes-follow-reads", session.read_by, description
+            yield _Violation("writes-follow-reads", session.read_by, description)
 
-    if lengths and max(lengths) > session.read:
-        session.read = max(lengths)
+    if lengths and max(lengths) > session.longest_read_length:
+        session.longest_read_length = max(lengths)
         session.read_by = row
     # An append of unknown outcome may take effect after later calls of its process.
-    if positions and max(positions) > session.written and inferred.columns.outcome[row] == OK:
-        session.written = max(positions)
+    if (
+        positions
+        and max(positions) > session.last_append_position
+        and inferred.columns.outcome[row] == OK
+    ):
+        session.last_append_position = max(positions)
         session.written_by = row
 
 
 def _register_violations(
-    inferred: Inferred, describer: TxnDescriber, row: int, key: int, superseded: _RegisterSession
-) -> Iterator[tuple[str, int, str]]:
-    """Yield the same as ``_list_violations`` for a register, and update ``superseded``."""
+    inferred: Inferred, describer: TxnDescriber, row: int, key: int, session: _RegisterSession
+) -> Iterator[_Violation]:
+    """Yield the same as ``_list_violations`` for a register, and update ``session``."""
     seen = [describer.last_seen(m) for m in describer.external_reads(row, key)]
     description = f"which read an older value of {describer.key(key)} than T1"
     for version in seen:
-        if version in superseded.read:
-            yield "monotonic-reads", superseded.read[version], f"{description} did"
-        if version in superseded.written:
-            yield "read-your-writes", superseded.written[version], f"{description} had written"
+        if version in session.older_than_read:
+            yield _Violation(
+                "monotonic-reads", session.older_than_read[version], f"{description} did"
+            )
+        if version in session.older_than_written:
+            yield _Violation(
+                "read-your-writes",
+                session.older_than_written[version],
+                f"{description} had written",
+            )
 
     for version in seen:
-        _record_older_versions(inferred, describer, version, superseded.read, row)
+        _record_older_versions(inferred, describer, version, session.older_than_read, row)
     written = describer.writes(row, key)
     if written and inferred.columns.outcome[row] == OK:
-        _record_older_versions(inferred, describer, written[-1], superseded.written, row)
+        _record_older_versions(inferred, describer, written[-1], session.older_than_written, row)
 
 
 def _record_older_versions(
@@ -183,26 +200,35 @@ def _record_older_versions(
     Those are the initial state, the earlier writes of its writer, the version that its writer had
     read, and so on.
     """
-    key = int(inferred.columns.version_key[version]) if version >= 0 else -1
-    while (writer := _committed_writer(inferred, version)) >= 0:
-        older.setdefault(-1, row)
+    writer = _committed_writer(inferred, version)
+    if writer is None:
+        return
+    key = int(inferred.columns.version_key[version])
+    older.setdefault(INITIAL_STATE, row)
+
+    while True:
         for overwritten in describer.writes(writer, key)[:-1]:
             if not inferred.writes.repeated[overwritten]:
                 older.setdefault(overwritten, row)
 
         reads = describer.external_reads(writer, key)
-        version = describer.last_seen(reads[-1]) if reads else -1
-        # Stop if the rest is recorded already, if no committed transaction is known to have written
-        # this version, or if ``writer`` has read its own write.
-        if version in older or _committed_writer(inferred, version) in (-1, writer):
-            return
+        version = describer.last_seen(reads[-1]) if reads else INITIAL_STATE
+        if version in older:
+            return  # The rest is recorded already.
+        earlier_writer = _committed_writer(inferred, version)
+        if earlier_writer is None or earlier_writer == writer:
+            return  # No other committed transaction is known to have written it.
         older[version] = row
+        writer = earlier_writer
 
 
-def _committed_writer(inferred: Inferred, version: int) -> int:
-    """Return the committed transaction that alone can have left ``version`` in its key, or -1."""
+def _committed_writer(inferred: Inferred, version: int) -> int | None:
+    """Return the committed transaction that alone can have left ``version`` in its key, if any."""
+    if version == INITIAL_STATE:
+        return None
     writes = inferred.writes
-    m = int(writes.writer[version]) if version >= 0 else -1
-    if m < 0 or writes.repeated[version] or not writes.final[m]:
-        return -1
-    return int(writes.txn_of[m]) if inferred.committed[writes.txn_of[m]] else -1
+    step = int(writes.writer[version])
+    if step < 0 or writes.repeated[version] or not writes.final[step]:
+        return None
+    txn = int(writes.txn_of[step])
+    return txn if inferred.committed[txn] else None

@@ -748,7 +748,7 @@ def _draw_cycles(spec: CheckSpec, history: History, budget: Budget, folder: Path
     for finding in result.findings:
         names = {int(columns.index[row]): f"T{n}" for n, row in enumerate(finding.txns, start=1)}
         # A finding that rules out both orders of two writes has a cycle for each order.
-        for steps in filter(None, (finding.steps, *finding.alternatives)):
+        for steps in filter(None, (finding.edges, *finding.alternatives)):
             cycle = [dependency_of(columns, step) for step in steps]
             cycles.append((finding.kind, cycle_svg(cycle, history, names, finding.description)))
 

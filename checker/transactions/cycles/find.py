@@ -15,7 +15,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
-from typing import Final
+from typing import Final, NamedTuple
 
 import numpy as np
 from numpy.typing import NDArray
@@ -56,10 +56,12 @@ from hearsay.checker.transactions.cycles.graph_jit import (
     shortest_cycle,
 )
 from hearsay.checker.transactions.jit_dispatch import sized
-from hearsay.histories.columns.columns import Int64s, UInt8s
+from hearsay.histories.columns.columns import Int32s, Int64s, UInt8s
 
 EXAMPLES_MAX: Final = 5
 """At most this many cycles are shown for each anomaly; no two of them share a transaction."""
+
+# The next four numbers are guesses.
 
 _MASK_BITS: Final = 2_048
 """This many searches for a path share one pass over the graph; each takes a bit at every node."""
@@ -74,6 +76,7 @@ _FIRST_EXAMPLE_FACTOR: Final = 8
 """The search for a class that may have no cycle gets this many times ``_WORK_MAX``."""
 
 _WORK_UNLIMITED: Final = 1 << 55
+_LENGTH_UNLIMITED: Final = 1 << 30
 
 _ADYA: Final = (G0, G1C, G_SINGLE, G_NONADJACENT, G2_ITEM)
 """Adya's classes of cycles, from the worst to the mildest."""
@@ -81,10 +84,10 @@ _ADYA: Final = (G0, G1C, G_SINGLE, G_NONADJACENT, G2_ITEM)
 
 @dataclass(frozen=True, slots=True)
 class Cycle:
-    """An anomaly that is a cycle of dependencies; each step ends where the next begins."""
+    """An anomaly that is a cycle of dependencies; each edge ends where the next begins."""
 
     name: str
-    steps: tuple[CycleEdge, ...]
+    edges: tuple[CycleEdge, ...]
 
 
 @dataclass(frozen=True, slots=True)
@@ -142,13 +145,13 @@ class _CyclicSubgraph:
         self.dst: Int64s = number[dst]
         self.kind = graph.kind[cyclic].astype(np.int64)
         self.key = graph.key[cyclic]
-        self.nodes = len(nodes)
+        self.node_count = len(nodes)
         self.original_node = nodes
         self.auxiliary = nodes >= graph.txn_count
-        self.reads_only = np.zeros(self.nodes, dtype=np.uint8)
+        self.reads_only = np.zeros(self.node_count, dtype=np.uint8)
         is_txn = ~self.auxiliary
         self.reads_only[is_txn] = 1 - update_txns[nodes[is_txn]]
-        start, by_source = adjacency(self.nodes, self.src, np.arange(len(self.src)))
+        start, by_source = adjacency(self.node_count, self.src, np.arange(len(self.src)))
         self.arrays = SearchGraph(
             start, by_source, self.src, self.dst, self.kind, self.key, self.auxiliary
         )
@@ -164,12 +167,12 @@ class _CyclicSubgraph:
     def is_acyclic(self, kinds: Sequence[int]) -> bool:
         """Return whether the dependencies of these kinds form no cycle."""
         edges = self.edges_of_kinds(kinds)
-        out = adjacency(self.nodes, self.src[edges], self.dst[edges])
+        out = adjacency(self.node_count, self.src[edges], self.dst[edges])
         return topological_order(out) is not None
 
-    def within_components(self, edges: NDArray[np.intp], kind: int) -> Int64s:
+    def edges_on_cycles(self, edges: NDArray[np.intp], kind: int) -> Int64s:
         """Return the edges of this kind that lie on a cycle made only of ``edges``."""
-        _, component = strong_components(self.nodes, self.src[edges], self.dst[edges])
+        _, component = strong_components(self.node_count, self.src[edges], self.dst[edges])
         inside = edges[component[self.src[edges]] == component[self.dst[edges]]]
         chosen: Int64s = inside[self.kind[inside] == kind].astype(np.int64)
         return chosen
@@ -177,33 +180,25 @@ class _CyclicSubgraph:
     def closing_rw_edges(self, kinds: Sequence[int]) -> Int64s:
         """Return each rw edge that closes a cycle whose other edges have a kind in ``kinds``."""
         path_edges = self.edges_of_kinds(kinds)
-        count, component = strong_components(self.nodes, self.src[path_edges], self.dst[path_edges])
+        count, component = strong_components(
+            self.node_count, self.src[path_edges], self.dst[path_edges]
+        )
 
-        # From here on, a node is a whole component, and paths lead only to lower numbers.  So an rw
-        # edge to a lower number closes no cycle, and ``forward`` is in topological order.
-        src, dst = component[self.src], component[self.dst]
-        forward = path_edges[np.argsort(-src[path_edges])]
-        candidates = np.flatnonzero((self.kind == RW) & (src <= dst))
-        candidates = candidates[np.argsort(dst[candidates])]
+        src_component, dst_component = component[self.src], component[self.dst]
 
-        # The candidate u -> v closes a cycle if v reaches u. So each candidate of a batch sets its
-        # own bit at v, the bits flow along the paths, and we look for that bit at u.
-        closes = np.zeros(len(src), dtype=np.bool_)
+        # Paths lead only to components with lower numbers.  So the highest comes first in
+        # topological order, and an rw edge to a lower one closes no cycle.
+        path_edges = path_edges[np.argsort(-src_component[path_edges])]
+        candidates = np.flatnonzero((self.kind == RW) & (src_component <= dst_component))
+        candidates = candidates[np.argsort(dst_component[candidates])]
+
+        closes = np.zeros(len(self.src), dtype=np.bool_)
         for begin in range(0, len(candidates), _MASK_BITS):
             batch = candidates[begin : begin + _MASK_BITS]
-            # Only the edges between the batch's highest and lowest ends can lie on its paths.
-            between = forward[
-                (src[forward] <= dst[batch].max()) & (dst[forward] >= src[batch].min())
-            ]
-            reached_by = [0] * count
-            for bit, v in enumerate(dst[batch].tolist()):
-                reached_by[v] |= 1 << bit
-            for tail, head in zip(src[between].tolist(), dst[between].tolist(), strict=True):
-                reached_by[head] |= reached_by[tail]
-            closes[batch] = [reached_by[u] >> bit & 1 for bit, u in enumerate(src[batch].tolist())]
+            closes[batch] = _closes_cycle(batch, path_edges, src_component, dst_component, count)
         return np.flatnonzero(closes)
 
-    def layered_edges(self, before_rw: Sequence[int], extras: Sequence[int]) -> Int64s:
+    def rw_edges_only_after(self, before_rw: Sequence[int], extras: Sequence[int]) -> Int64s:
         """Return the rw edges of cycles in which only certain kinds of edge precede an rw edge.
 
         ``before_rw`` lists those kinds. If it has every kind but rw, for example, the cycles are
@@ -226,10 +221,47 @@ class _CyclicSubgraph:
         split_src = np.concatenate([2 * src, (2 * src + 1)[kind != RW]])
         split_dst = np.concatenate([target_from_first, target_from_second[kind != RW]])
 
-        _, component = strong_components(2 * self.nodes, split_src, split_dst)
+        _, component = strong_components(2 * self.node_count, split_src, split_dst)
         on_cycle = component[2 * src] == component[target_from_first]
         chosen: Int64s = edges[on_cycle & (kind == RW)].astype(np.int64)
         return chosen
+
+
+def _closes_cycle(
+    candidates: Int64s, path_edges: Int64s, src: Int32s, dst: Int32s, node_count: int
+) -> list[int]:
+    """Return 1 for each of the edges ``candidates`` whose end reaches its start by ``path_edges``.
+
+    Those must be in topological order, and lead to no higher nodes.  The candidate u -> v sets its
+    own bit at v, the bits flow along the paths, and we look for that bit at u.
+    """
+    # Only the edges between the candidates' highest and lowest ends can lie on their paths.
+    highest, lowest = dst[candidates].max(), src[candidates].min()
+    between = path_edges[(src[path_edges] <= highest) & (dst[path_edges] >= lowest)]
+
+    reached_by = [0] * node_count
+    for bit, v in enumerate(dst[candidates].tolist()):
+        reached_by[v] |= 1 << bit
+    for tail, head in zip(src[between].tolist(), dst[between].tolist(), strict=True):
+        reached_by[head] |= reached_by[tail]
+    return [reached_by[u] >> bit & 1 for bit, u in enumerate(src[candidates].tolist())]
+
+
+class _WorkLimits(NamedTuple):
+    """How many edges a search may look at.
+
+    Attributes:
+        to_find: The limit while it has found no cycle.
+        to_improve: The limit once it has one, and looks for a shorter one; 0 takes the first.
+    """
+
+    to_find: int
+    to_improve: int
+
+    def after_example(self, work: int) -> _WorkLimits:
+        """Return the limits for a further example, which gets only what ``work`` has left over."""
+        left = max(0, self.to_improve - work)
+        return _WorkLimits(to_find=left, to_improve=left)
 
 
 class _CycleSearch:
@@ -254,197 +286,200 @@ class _CycleSearch:
 
     def find_adya_cycles(self) -> None:
         """Find cycles of G0 to G2 and their variants, from the worst class to the mildest."""
-        # The classes that have been searched for. Once G1c is among them, G1c-process and
-        # G1c-realtime are skipped.
-        settled: set[str] = set()
+        # Once G1c has been searched for, G1c-process and G1c-realtime are skipped.
+        searched_classes: set[str] = set()
         for suffix in SUFFIXES:
             extras = EXTRA_EDGE_KINDS[suffix]
-            if not settled and self._subgraph.is_acyclic((WW, WW_INFERRED, WR, RW, *extras)):
+            all_kinds = (WW, WW_INFERRED, WR, RW, *extras)
+            if not searched_classes and self._subgraph.is_acyclic(all_kinds):
                 continue  # One pass over the graph has saved one for each class.
 
             # A candidate lies on a cycle of its class or of a worse one. So only the worst class
             # that has candidates is certain to have a cycle.
-            has_worse = False
-            for kind in _ADYA:
-                if kind.name in settled:
-                    has_worse = True
+            worse_class_exists = False
+            for cycle_class in _ADYA:
+                if cycle_class.name in searched_classes:
+                    worse_class_exists = True
                     continue
-                first = self._candidates(kind, extras)
-                if not len(first):
+                start_edges = self._candidates(cycle_class, extras)
+                if cycle_class is G_SINGLE and not extras:
+                    self._g_single_edges = start_edges
+                if not len(start_edges):
                     continue
-                settled.add(kind.name)
-                self._search(kind, suffix, first, proven=not has_worse)
-                has_worse = True
+                searched_classes.add(cycle_class.name)
+                self._search(cycle_class, suffix, start_edges, must_exist=not worse_class_exists)
+                worse_class_exists = True
 
     def find_special_cycles(self) -> None:
         """Find special cycles, such as fractured reads, that Adya's classes do not single out."""
         subgraph = self._subgraph
-        for kind in (FRACTURED_READ, G_CURSOR, WRITE_CONFLICT, CAUSAL_VIOLATION):
-            if kind is FRACTURED_READ or self._rules_out_more(kind):
-                self._search(kind, "", self._g_single_edges, proven=False)
+        for cycle_class in (FRACTURED_READ, G_CURSOR, WRITE_CONFLICT, CAUSAL_VIOLATION):
+            if cycle_class is FRACTURED_READ or self._rules_out_more(cycle_class):
+                self._search(cycle_class, "", self._g_single_edges, must_exist=False)
         if self._rules_out_more(PREFIX_VIOLATION):
-            self._search(PREFIX_VIOLATION, "", subgraph.layered_edges((WR,), ()), proven=True)
+            self._search(
+                PREFIX_VIOLATION, "", subgraph.rw_edges_only_after((WR,), ()), must_exist=True
+            )
         if self._rules_out_more(G_UPDATE):
             edges = subgraph.edges_of_kinds((WW, WW_INFERRED, WR, RW))
-            first = subgraph.within_components(edges, RW)
-            self._search(G_UPDATE, "", first, proven=False, banned=subgraph.reads_only)
+            start_edges = subgraph.edges_on_cycles(edges, RW)
+            self._search(G_UPDATE, "", start_edges, must_exist=False, banned=subgraph.reads_only)
 
-    def _rules_out_more(self, kind: CycleClass) -> bool:
+    def _rules_out_more(self, cycle_class: CycleClass) -> bool:
         """Return whether finding this anomaly would rule out any further consistency model."""
         so_far = ruled_out_by([*self._known, *(cycle.name for cycle in self.found)])
-        return not frozenset(RULES_OUT[kind.name]) <= frozenset(so_far)
+        return not frozenset(RULES_OUT[cycle_class.name]) <= frozenset(so_far)
 
-    def _candidates(self, kind: CycleClass, extras: Sequence[int]) -> Int64s:
-        """Return the edges from which to search for the anomaly ``kind``.
+    def _candidates(self, cycle_class: CycleClass, extras: Sequence[int]) -> Int64s:
+        """Return the edges from which to search for the anomaly ``cycle_class``.
 
         Each returned edge is already known to lie on a cycle that shows this anomaly or a worse
         one. Cycles may also use the kinds of edges in ``extras`` (process, realtime).
         """
         subgraph = self._subgraph
         depends = (WW, WW_INFERRED, WR, *extras)
-        match kind.name:
+        match cycle_class.name:
             case "G0":
-                return subgraph.within_components(subgraph.edges_of_kinds((WW, *extras)), WW)
+                return subgraph.edges_on_cycles(subgraph.edges_of_kinds((WW, *extras)), WW)
             case "G1c":
                 edges = subgraph.edges_of_kinds(depends)
-                first = subgraph.within_components(edges, WR)
+                start_edges = subgraph.edges_on_cycles(edges, WR)
+                if len(start_edges):
+                    return start_edges
                 # A cycle of ww edges alone is a G1c, too, if one of them is only inferred.
-                return first if len(first) else subgraph.within_components(edges, WW_INFERRED)
+                return subgraph.edges_on_cycles(edges, WW_INFERRED)
             case "G-single":
-                first = subgraph.closing_rw_edges(depends)
-                if not extras:
-                    self._g_single_edges = first
-                return first
+                return subgraph.closing_rw_edges(depends)
             case "G-nonadjacent":
-                return subgraph.layered_edges(depends, extras)
+                return subgraph.rw_edges_only_after(depends, extras)
             case _:
-                return subgraph.within_components(subgraph.edges_of_kinds((*depends, RW)), RW)
+                return subgraph.edges_on_cycles(subgraph.edges_of_kinds((*depends, RW)), RW)
 
     def _search(
         self,
-        kind: CycleClass,
+        cycle_class: CycleClass,
         suffix: str,
-        first: Int64s,
+        start_edges: Int64s,
         *,
-        proven: bool,
+        must_exist: bool,
         banned: UInt8s | None = None,
     ) -> None:
-        """Search for short cycles that show the anomaly ``kind``, and add them to ``self.found``.
+        """Search for short cycles of ``cycle_class``, and add them to ``self.found``.
 
         Args:
             suffix: "", or "-process" or "-realtime" if the cycles may use such edges.
-            first: The edges with which a cycle may begin.
-            proven: True if such a cycle is known to exist; the search then has no work limit until
-                it has found one.
+            start_edges: The edges with which a cycle may begin.
+            must_exist: True if such a cycle is known to exist; the search then has no work limit
+                until it has found one.
             banned: Marks the graph nodes that a cycle may start from, but not pass through.
         """
         subgraph = self._subgraph
-        if len(first) and self._deadline():
-            self.undecided.append(kind.name + suffix)
+        if len(start_edges) and self._deadline():
+            self.undecided.append(cycle_class.name + suffix)
             return
 
-        shown = np.zeros(subgraph.nodes, dtype=np.uint8)  # The nodes of the examples so far.
+        shown = np.zeros(subgraph.node_count, dtype=np.uint8)  # The nodes of the examples so far.
         avoid = np.zeros_like(shown) if banned is None else banned.copy()  # Those, and ``banned``.
 
-        # Both limits count edges.  The soft one ends the search for a shorter or a further example,
-        # and the hard one that for the first.
-        soft_limit = _WORK_MAX * (len(subgraph.src) + _EDGES_MIN)
-        hard_limit = _WORK_UNLIMITED if proven else _FIRST_EXAMPLE_FACTOR * soft_limit
-        examples, examples_max = 0, EXAMPLES_MAX
-        # Of equally short cycles, the first one that is found is kept: make that the earliest.
-        first = first[
-            np.argsort(np.maximum(subgraph.src[first], subgraph.dst[first]), kind="stable")
-        ]
-        if self._requested.isdisjoint(RULES_OUT[kind.name + suffix]):
-            soft_limit, examples_max = 0, 1
+        is_requested = not self._requested.isdisjoint(RULES_OUT[cycle_class.name + suffix])
+        limits = self._work_limits(must_exist=must_exist, is_requested=is_requested)
+        examples_max = EXAMPLES_MAX if is_requested else 1
+        examples = 0
 
-        while len(first) and examples < examples_max:
+        # Of equally short cycles, the first one that is found is kept: make that the earliest.
+        later_end = np.maximum(subgraph.src[start_edges], subgraph.dst[start_edges])
+        start_edges = start_edges[np.argsort(later_end, kind="stable")]
+
+        while len(start_edges) and examples < examples_max:
             if examples and self._deadline():
                 return
-            first = first[(shown[subgraph.src[first]] | shown[subgraph.dst[first]]) == 0]
-            edges, work = self._shortest(
-                kind,
-                EXTRA_EDGE_KINDS[suffix],
-                first,
-                avoid,
-                soft_limit=soft_limit,
-                hard_limit=hard_limit,
+            touches_example = shown[subgraph.src[start_edges]] | shown[subgraph.dst[start_edges]]
+            start_edges = start_edges[touches_example == 0]
+            path, work = self._shortest(
+                cycle_class, EXTRA_EDGE_KINDS[suffix], start_edges, avoid, limits
             )
-            if not edges:
+            if not path:
                 # The work limit leaves no Adya class undecided: such a search has one only after a
                 # worse class was found, and that one already rules out the same models.
-                if not examples and work >= hard_limit and kind not in _ADYA:
-                    self.undecided.append(kind.name)
+                if not examples and work >= limits.to_find and cycle_class not in _ADYA:
+                    self.undecided.append(cycle_class.name)
                 return
 
-            steps = _simple_cycle(kind, self._steps(edges))
-            cycle = Cycle(_specific_name(kind, steps), steps)
+            edges = _simple_cycle(cycle_class, self._as_cycle_edges(path))
+            cycle = Cycle(_specific_name(cycle_class, edges), edges)
             # The walk may reduce to a cycle of a worse class, which may have been found already.
             if cycle not in self.found:
                 self.found.append(cycle)
 
-            shown[subgraph.src[edges]] = 1
-            avoid[subgraph.src[edges]] = 1
+            shown[subgraph.src[path]] = 1
+            avoid[subgraph.src[path]] = 1
             examples += 1
-            soft_limit = max(0, soft_limit - work)
-            hard_limit = soft_limit
+            limits = limits.after_example(work)
+
+    def _work_limits(self, *, must_exist: bool, is_requested: bool) -> _WorkLimits:
+        limit = _WORK_MAX * (len(self._subgraph.src) + _EDGES_MIN)
+        return _WorkLimits(
+            to_find=_WORK_UNLIMITED if must_exist else _FIRST_EXAMPLE_FACTOR * limit,
+            to_improve=limit if is_requested else 0,
+        )
 
     def _shortest(
         self,
-        kind: CycleClass,
+        cycle_class: CycleClass,
         extras: Sequence[int],
-        first: Int64s,
+        start_edges: Int64s,
         avoid: UInt8s,
-        *,
-        soft_limit: int,
-        hard_limit: int,
+        limits: _WorkLimits,
     ) -> tuple[list[int], int]:
         """Return the edges of the shortest cycle found, and how many edges were looked at.
 
-        The search stops early at a cycle of length two. It also stops after examining
-        ``soft_limit`` edges if it has found a cycle, or ``hard_limit`` edges if it has not.
+        The search stops early at a cycle of length two, or at its ``limits``.
         """
         subgraph = self._subgraph
-        pattern = Pattern(kind.table(extras), kind.accepting(), avoid)
+        pattern = Pattern(cycle_class.table(extras), cycle_class.accepting(), avoid)
         states = len(pattern.table)
-        root, distance, parents = np.full((3, subgraph.nodes * states), -1)
+        searched_from, distance, parents = np.full((3, subgraph.node_count * states), -1)
         # A vertex enters a frontier a second time if a shorter path to it is found.
-        frontier, next_frontier = np.empty((2, 2 * len(root) + 2), dtype=np.int64)
-        tree = SearchTree(root, distance, parents, frontier, next_frontier)
+        frontier, next_frontier = np.empty((2, 2 * len(searched_from) + 2), dtype=np.int64)
+        tree = SearchTree(searched_from, distance, parents, frontier, next_frontier)
 
         best: list[int] = []
-        length_max = 1 << 30
-        done = 0
-        for edge in first:
-            search = sized(shortest_cycle, done)  # Once the job proves large, it is compiled.
+        length_max = _LENGTH_UNLIMITED
+        work_done = 0
+        for edge in start_edges:
+            search = sized(shortest_cycle, work_done)  # Once the job proves large, it is compiled.
             vertex, work = search(subgraph.arrays, pattern, edge, length_max, tree)
-            done += work
+            work_done += work
             if vertex >= 0:
                 # From now on, only a shorter cycle is of interest.
                 length_max = int(distance[vertex]) - 1
-                # Follow the parents back to the start.  A vertex is ``node * states + state``, and
-                # its parent is ``edge * states + state``, with the state before that edge.
-                best = []
-                while (parent := int(parents[vertex])) >= 0:
-                    best.append(parent // states)
-                    vertex = subgraph.src[best[-1]] * states + parent % states
-                best.append(int(edge))
-                best.reverse()
-            if length_max < 2 or done >= (soft_limit if best else hard_limit):
+                best = [int(edge), *self._path_to(vertex, tree, states)]
+            if length_max < 2 or work_done >= (limits.to_improve if best else limits.to_find):
                 break
-        return best, done
+        return best, work_done
 
-    def _steps(self, edges: Sequence[int]) -> tuple[CycleEdge, ...]:
+    def _path_to(self, vertex: int, tree: SearchTree, states: int) -> list[int]:
+        """Return the edges by which the last search reached ``vertex`` after its start edge."""
+        # A vertex is ``node * states + state``, and its parent is ``edge * states + state``, with
+        # the state before that edge.
+        backwards = []
+        while (parent := int(tree.parent[vertex])) >= 0:
+            edge, state = divmod(parent, states)
+            backwards.append(edge)
+            vertex = self._subgraph.src[edge] * states + state
+        return backwards[::-1]
+
+    def _as_cycle_edges(self, path: Sequence[int]) -> tuple[CycleEdge, ...]:
         """Convert a path to dependencies between transactions, skipping its auxiliary nodes."""
         subgraph = self._subgraph
-        steps: list[CycleEdge] = []
+        dependencies: list[CycleEdge] = []
         first_edge: int | None = None  # The edge with which the current dependency began.
-        for edge in edges:
+        for edge in path:
             if first_edge is None:
                 first_edge = edge
             if subgraph.auxiliary[subgraph.dst[edge]]:
                 continue
-            steps.append(
+            dependencies.append(
                 CycleEdge(
                     src=int(subgraph.original_node[subgraph.src[first_edge]]),
                     dst=int(subgraph.original_node[subgraph.dst[edge]]),
@@ -453,43 +488,43 @@ class _CycleSearch:
                 )
             )
             first_edge = None
-        return tuple(steps)
+        return tuple(dependencies)
 
 
-def _simple_cycle(kind: CycleClass, steps: tuple[CycleEdge, ...]) -> tuple[CycleEdge, ...]:
+def _simple_cycle(cycle_class: CycleClass, edges: tuple[CycleEdge, ...]) -> tuple[CycleEdge, ...]:
     """Reduce a closed walk to a simple cycle, of the same class of anomaly if possible."""
-    wanted = classify_cycle(steps)
+    wanted = classify_cycle(edges)
 
-    def is_other(part: tuple[CycleEdge, ...]) -> bool:
-        if kind is PREFIX_VIOLATION:
-            return any(step.kind == RW and part[at - 1].kind != WR for at, step in enumerate(part))
+    def loses_its_class(part: tuple[CycleEdge, ...]) -> bool:
+        if cycle_class is PREFIX_VIOLATION:
+            return any(edge.kind == RW and part[at - 1].kind != WR for at, edge in enumerate(part))
         return classify_cycle(part) != wanted
 
     # A walk that visits a transaction twice falls into two cycles there. Keep the better one.
     while True:
         seen: dict[int, int] = {}
-        for index, step in enumerate(steps):
-            if step.src in seen:
-                inner = steps[seen[step.src] : index]
-                outer = steps[: seen[step.src]] + steps[index:]
-                steps = min(inner, outer, key=lambda part: (is_other(part), len(part)))
+        for index, edge in enumerate(edges):
+            if edge.src in seen:
+                inner = edges[seen[edge.src] : index]
+                outer = edges[: seen[edge.src]] + edges[index:]
+                edges = min(inner, outer, key=lambda part: (loses_its_class(part), len(part)))
                 break
-            seen[step.src] = index
+            seen[edge.src] = index
         else:
-            return steps
+            return edges
 
 
-def _specific_name(kind: CycleClass, steps: Sequence[CycleEdge]) -> str:
+def _specific_name(cycle_class: CycleClass, edges: Sequence[CycleEdge]) -> str:
     """Return the most specific name for a cycle, such as ``write-skew`` instead of ``G2-item``."""
-    if kind not in _ADYA:
-        return kind.name
+    if cycle_class not in _ADYA:
+        return cycle_class.name
 
-    name = classify_cycle(steps)
-    edge_kinds = {step.kind for step in steps}
-    keys = {step.key for step in steps}
-    if name == "G-nonadjacent" and len(steps) == 4 and edge_kinds == {RW, WR}:
+    name = classify_cycle(edges)
+    edge_kinds = {edge.kind for edge in edges}
+    keys = {edge.key for edge in edges}
+    if name == "G-nonadjacent" and len(edges) == 4 and edge_kinds == {RW, WR}:
         return "long-fork"  # Two readers each saw one of two writes, and missed the other.
-    if name == "G2-item" and len(steps) == 2 and len(keys) == 2:
+    if name == "G2-item" and len(edges) == 2 and len(keys) == 2:
         return "write-skew"  # Two transactions each missed the other's write, on different keys.
     if name == "G-single" and len(keys) == 1 and edge_kinds <= {RW, WW}:
         return "G-cursor"  # A transaction missed a write, and then overwrote it.

@@ -23,6 +23,10 @@ Bools = NDArray[np.bool_]
 
 _KINDS: Final = WW_INFERRED + 1
 
+# Roughly how often a JIT function goes over its input, for ``sized``; both are guesses.
+_GROUPING_PASSES: Final = 2
+_COMPONENT_PASSES: Final = 3
+
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Graph:
@@ -81,7 +85,7 @@ def adjacency(node_count: int, src: NDArray[Any], dst: NDArray[Any]) -> Adjacenc
     """
     # Numba would compile the function again for each other type of array.
     src, dst = np.ascontiguousarray(src, np.int32), np.ascontiguousarray(dst, np.int32)
-    return sized(group_edges, node_count + 2 * len(src))(node_count, src, dst)
+    return sized(group_edges, node_count + _GROUPING_PASSES * len(src))(node_count, src, dst)
 
 
 def topological_order(out: Adjacency) -> Int32s | None:
@@ -95,8 +99,8 @@ def strong_components(node_count: int, src: NDArray[Any], dst: NDArray[Any]) -> 
 
     The components are numbered in reverse topological order, sinks first.
     """
-    # ``sized`` compiles the function only if that many steps make it worth the wait.
-    find = sized(components, steps=3 * (node_count + len(src)))
+    # ``sized`` compiles the function only if that much work makes it worth the wait.
+    find = sized(components, _COMPONENT_PASSES * (node_count + len(src)))
     return find(adjacency(node_count, src, dst))
 
 

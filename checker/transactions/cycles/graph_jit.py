@@ -71,13 +71,14 @@ class SearchTree(NamedTuple):
     A vertex is a node with a state of the pattern, packed as ``node * states + state``.
 
     Attributes:
-        root: The first edge of the last search that reached the vertex, or -1.
+        searched_from: The first edge of the last search that reached the vertex, or -1.  The other
+            entries of the vertex count only for that search, so the arrays need no clearing.
         distance: The number of dependencies that lead to the vertex.
         parent: The edge and the state that led to it, packed likewise; -1 at the start.
         frontier, next_frontier: Room for the vertices at the current and the next distance.
     """
 
-    root: Int64s
+    searched_from: Int64s
     distance: Int64s
     parent: Int64s
     frontier: Int64s
@@ -130,36 +131,38 @@ def components(out: Adjacency) -> tuple[int, Int32s]:
     """Do the work of ``graph.strong_components`` (Tarjan 1972, without recursion)."""
     start, dst = out
     component = np.full(len(start) - 1, -1, np.int32)
-    index = np.full(len(component), -1, np.int32)  # The position of each node on the stack.
-    low, stack, parent = index.copy(), index.copy(), index.copy()
+    stack_index = np.full(len(component), -1, np.int32)
+    lowest_reached, stack, parent = stack_index.copy(), stack_index.copy(), stack_index.copy()
     cursor = start.copy()
-    found = top = 0
+    component_count = top = 0
 
     for root in range(len(component)):
-        u = root if index[root] < 0 else -1
+        if stack_index[root] >= 0:
+            continue
+        u = root
         while u >= 0:
-            if index[u] < 0:
-                index[u] = low[u] = top
+            if stack_index[u] < 0:
+                stack_index[u] = lowest_reached[u] = top
                 stack[top] = u
                 top += 1
             for at in range(cursor[u], start[u + 1]):
                 v = dst[at]
-                if index[v] < 0:  # Descend, and look at this edge again afterwards.
+                if stack_index[v] < 0:  # Descend, and look at this edge again afterwards.
                     cursor[u], parent[v] = at, u
                     u = v
                     break
-                if component[v] < 0 and low[v] < low[u]:
-                    low[u] = low[v]
+                if component[v] < 0 and lowest_reached[v] < lowest_reached[u]:
+                    lowest_reached[u] = lowest_reached[v]
             else:
                 # All edges of u are done. If it reaches nothing lower on the stack, it forms a
                 # component with all that lies above it.
-                if low[u] == index[u]:
-                    while component[u] < 0:
+                if lowest_reached[u] == stack_index[u]:
+                    while component[u] < 0:  # Pop the stack, down to and including u.
                         top -= 1
-                        component[stack[top]] = found
-                    found += 1
+                        component[stack[top]] = component_count
+                    component_count += 1
                 u = parent[u]
-    return found, component
+    return component_count, component
 
 
 def shortest_cycle(  # noqa: C901  It is a hot loop.
@@ -169,15 +172,19 @@ def shortest_cycle(  # noqa: C901  It is a hot loop.
 
     Return the cycle's last vertex in ``tree``, or -1 if none is within ``length_max``, and the
     number of edges examined.
+
+    An edge out of an auxiliary node has length 0, so its end joins the current frontier instead of
+    the next one (a 0-1 breadth-first search).
     """
     start, by_source, src, dst, kind, key, auxiliary = graph
     table, accepts, banned = pattern
-    root, distance, parent, frontier, next_frontier = tree
+    searched_from, distance, parent, frontier, next_frontier = tree
     states, columns = table.shape
+    compares_keys = columns > SAME_KEY  # Some patterns single out ww edges on the key of ``first``.
 
     # This is a hot loop, which also runs uncompiled, so it calls no helpers.
     vertex = frontier[0] = dst[first] * states
-    root[vertex], distance[vertex], parent[vertex] = first, 1, -1
+    searched_from[vertex], distance[vertex], parent[vertex] = first, 1, -1
     work = 0
     frontier_size = level = 1
     while frontier_size > 0:
@@ -191,25 +198,25 @@ def shortest_cycle(  # noqa: C901  It is a hot loop.
             if u == src[first] and accepts[state]:
                 return vertex, work
 
-            reached = level if auxiliary[u] else level + 1
+            next_distance = level if auxiliary[u] else level + 1
             work += int(start[u + 1] - start[u])
-            if reached > length_max:
+            if next_distance > length_max:
                 continue
             for at in range(start[u], start[u + 1]):
                 e = by_source[at]
                 v, column = dst[e], kind[e]
-                if columns > SAME_KEY and column in (WW, WW_INFERRED) and key[e] == key[first]:
-                    column = SAME_KEY  # Some patterns single out ww edges on the key of ``first``.
+                if compares_keys and column in (WW, WW_INFERRED) and key[e] == key[first]:
+                    column = SAME_KEY
                 after = table[state, column]
                 if after < 0 or (banned[v] and v != src[first]):
                     continue
 
                 neighbor = v * states + after
-                if root[neighbor] == first and distance[neighbor] <= reached:
+                if searched_from[neighbor] == first and distance[neighbor] <= next_distance:
                     continue  # This search has already reached it by a path that is no longer.
-                root[neighbor], distance[neighbor] = first, reached
+                searched_from[neighbor], distance[neighbor] = first, next_distance
                 parent[neighbor] = e * states + state
-                if reached == level:
+                if next_distance == level:
                     frontier[frontier_size] = neighbor
                     frontier_size += 1
                 else:

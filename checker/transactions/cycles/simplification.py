@@ -6,7 +6,7 @@ from collections.abc import Callable, Iterable, Iterator
 from dataclasses import replace
 from typing import Final
 
-from hearsay.checker.transactions.common_jit import PROCESS, REALTIME, RW
+from hearsay.checker.transactions.common_jit import NO_KEY, PROCESS, REALTIME, RW
 from hearsay.checker.transactions.consistency_models import ruled_out_by
 from hearsay.checker.transactions.cycles.classes import (
     CycleEdge,
@@ -16,27 +16,30 @@ from hearsay.checker.transactions.cycles.find import Cycle
 from hearsay.histories.columns.txn_columns import TxnColumns
 
 _SHORTENED_MAX: Final = 100
-"""Cycles with more steps than this are not shortened, as that takes quadratic time."""
+"""Cycles with more edges than this are not shortened, as that takes quadratic time; a guess."""
 
 
 def simplify_cycles(
-    cycles: Iterable[Cycle], columns: TxnColumns, is_proven: Callable[[CycleEdge], object]
+    cycles: Iterable[Cycle], columns: TxnColumns, can_merge: Callable[[CycleEdge], bool]
 ) -> Iterator[Cycle]:
     """Yield each cycle shortened and rotated for the reader, skipping near duplicates.
 
     A cycle is skipped if it shares a transaction with one already yielded for the same anomaly.
-    ``is_proven`` says whether the history shows an edge that replaces several of its kind.
+    ``can_merge(edge)`` says whether the history itself shows ``edge``, so that T1 -ww-> T2 -ww-> T3
+    may be told as T1 -ww-> T3.
     """
     shown: dict[str, set[int]] = {}
     for cycle in cycles:
-        short = simplify_cycle(Cycle(cycle.name, _merge_edges(cycle.steps, is_proven)), columns)
-        rows = {step.src for step in short.steps}
+        short = _shortened_and_rotated(
+            Cycle(cycle.name, _merge_edges(cycle.edges, can_merge)), columns
+        )
+        rows = {edge.src for edge in short.edges}
         if rows.isdisjoint(shown.setdefault(short.name, set())):
             shown[short.name] |= rows
             yield short
 
 
-def simplify_cycle(cycle: Cycle, columns: TxnColumns) -> Cycle:
+def _shortened_and_rotated(cycle: Cycle, columns: TxnColumns) -> Cycle:
     """Return ``cycle``, shortened and rotated so that it is easy to explain.
 
     The result still violates every consistency model that the original does. It ends with an rw
@@ -44,10 +47,10 @@ def simplify_cycle(cycle: Cycle, columns: TxnColumns) -> Cycle:
     print alike.
     """
     if cycle.name.endswith(("-process", "-realtime")):
-        cycle = Cycle(cycle.name, _merge_edges(cycle.steps, lambda step: step.kind == PROCESS))
-        while len(cycle.steps) <= _SHORTENED_MAX and (shorter := _shortcut(cycle, columns)):
+        cycle = Cycle(cycle.name, _merge_edges(cycle.edges, lambda edge: edge.kind == PROCESS))
+        while len(cycle.edges) <= _SHORTENED_MAX and (shorter := _shortcut(cycle, columns)):
             cycle = shorter
-    steps = cycle.steps
+    edges = cycle.edges
 
     def rank(index: int) -> tuple[bool, bool, int]:
         """Rate the rotation that begins at ``index``; the highest is chosen.
@@ -55,25 +58,25 @@ def simplify_cycle(cycle: Cycle, columns: TxnColumns) -> Cycle:
         It should end with an rw edge, or else with an order of clients. Among equals, the one that
         begins with the earliest transaction wins.
         """
-        last = steps[index - 1]
-        return last.kind == RW, last.kind in (PROCESS, REALTIME), -steps[index].src
+        last = edges[index - 1]
+        return last.kind == RW, last.kind in (PROCESS, REALTIME), -edges[index].src
 
-    first = max(range(len(steps)), key=rank)
-    return Cycle(cycle.name, (*steps[first:], *steps[:first]))
+    first = max(range(len(edges)), key=rank)
+    return Cycle(cycle.name, (*edges[first:], *edges[:first]))
 
 
 def _merge_edges(
-    steps: tuple[CycleEdge, ...], is_proven: Callable[[CycleEdge], object]
+    edges: tuple[CycleEdge, ...], can_merge: Callable[[CycleEdge], bool]
 ) -> tuple[CycleEdge, ...]:
-    """Merge consecutive edges of one kind and key into single edges, where these are proven."""
-    joined = [steps[0]]
-    for step in steps[1:]:
-        merged = replace(step, src=joined[-1].src)
-        is_alike = step.kind == joined[-1].kind and step.key == joined[-1].key
-        if is_alike and is_proven(merged):
+    """Merge consecutive edges of one kind and key into one, if ``can_merge`` accepts that one."""
+    joined = [edges[0]]
+    for edge in edges[1:]:
+        merged = replace(edge, src=joined[-1].src)
+        is_alike = edge.kind == joined[-1].kind and edge.key == joined[-1].key
+        if is_alike and can_merge(merged):
             joined[-1] = merged
         else:
-            joined.append(step)
+            joined.append(edge)
     return tuple(joined)
 
 
@@ -83,8 +86,8 @@ def _shortcut(cycle: Cycle, columns: TxnColumns) -> Cycle | None:
     A shortcut is a single process-order or real-time edge, and skips as many edges as possible. The
     result must still violate every consistency model that ``cycle`` does.
     """
-    size = len(cycle.steps)
-    rows = [step.src for step in cycle.steps]
+    size = len(cycle.edges)
+    rows = [edge.src for edge in cycle.edges]
     process, invoked, completed = (
         column[rows].tolist() for column in (columns.process, columns.invoked, columns.completed)
     )
@@ -102,9 +105,9 @@ def _shortcut(cycle: Cycle, columns: TxnColumns) -> Cycle | None:
             else:
                 continue
 
-            rest = (*cycle.steps[end:], *cycle.steps[:end])[: size - skipped - 1]
-            steps = (CycleEdge(src=rows[begin], dst=rows[end], kind=kind, key=-1), *rest)
-            name = classify_cycle(steps)
+            rest = (*cycle.edges[end:], *cycle.edges[:end])[: size - skipped - 1]
+            edges = (CycleEdge(src=rows[begin], dst=rows[end], kind=kind, key=NO_KEY), *rest)
+            name = classify_cycle(edges)
             if ruled_out <= frozenset(ruled_out_by([name])):
-                return Cycle(name, steps)
+                return Cycle(name, edges)
     return None

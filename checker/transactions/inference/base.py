@@ -9,7 +9,7 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 from dataclasses import dataclass, field, replace
-from typing import Any
+from typing import Any, Final
 
 import numpy as np
 from numpy.typing import NDArray
@@ -28,6 +28,15 @@ from hearsay.checker.transactions.cycles.graph import Graph
 from hearsay.checker.transactions.jit_dispatch import sized
 from hearsay.histories.columns.columns import Int32s, Int64s, UInt8s
 from hearsay.histories.columns.txn_columns import OK, READ, WRITE, TxnColumns
+
+# These numbers affect only the speed, and all are guesses.
+_WORK_PER_STEP: Final = 8
+"""Inference goes over all steps about this often."""
+_STEP_PAIRS_PER_WORK: Final = 4
+"""The steps of a transaction are compared with each other; this many pairs count as one step."""
+_SPARSENESS_MAX: Final = 4
+_SPARE_INDICES: Final = 1024
+"""Numbers may index an array that is ``_SPARSENESS_MAX`` times their count, plus this much."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -69,6 +78,7 @@ class Inferred:
 
 def steps_of(columns: TxnColumns) -> MicroOpArrays:
     lengths = np.diff(columns.offset)
+    pair_work = int(lengths @ lengths) // _STEP_PAIRS_PER_WORK
     return MicroOpArrays(
         offset=columns.offset,
         outcome=columns.outcome,
@@ -80,8 +90,7 @@ def steps_of(columns: TxnColumns) -> MicroOpArrays:
         reads=np.flatnonzero((columns.f == READ) & np.repeat(columns.outcome == OK, lengths)),
         key_count=len(columns.keys),
         version_count=len(columns.values),
-        # The steps of a transaction are compared with each other.
-        work=8 * len(columns.f) + len(columns.seen) + int(lengths @ lengths) // 4,
+        work=_WORK_PER_STEP * len(columns.f) + len(columns.seen) + pair_work,
     )
 
 
@@ -171,7 +180,7 @@ def stable_argsort(numbers: NDArray[Any]) -> Int64s:
 
 def densify(numbers: Int64s) -> Int64s:
     """Return ``numbers``, renumbered from 0 if they are too large to serve as array indices."""
-    if not len(numbers) or numbers.max() < 4 * len(numbers) + 1024:
+    if not len(numbers) or numbers.max() < _SPARSENESS_MAX * len(numbers) + _SPARE_INDICES:
         return numbers
     dense: Int64s = np.unique(numbers, return_inverse=True)[1].astype(np.int64)
     return dense

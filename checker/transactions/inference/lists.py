@@ -33,6 +33,7 @@ from hearsay.checker.transactions.inference.base import (
     with_fan_outs,
 )
 from hearsay.checker.transactions.jit_dispatch import sized
+from hearsay.histories.columns.columns import Int64s
 from hearsay.histories.columns.txn_columns import TxnColumns
 
 
@@ -74,24 +75,35 @@ def _dependencies(
 
     # An append that no read saw comes after the longest list that was read from its key. So it
     # follows all readers of that list, and the writer of its last element.
-    unseen = np.flatnonzero(writes.final == 1)
-    unseen = unseen[order.position[steps.argument[unseen]] < 0]
-    unseen = unseen[marks.committed[writes.txn_of[unseen]] == 1]
-    unseen = unseen[marks.unordered[steps.key[unseen]] == 0]
+    unseen = _unseen_appends(steps, writes, order, marks)
     target_key, target_txn = distinct_pairs(steps.key[unseen], writes.txn_of[unseen])
 
     # The last writer may have an unknown outcome, so the last acknowledged one is a source, too.
-    reads = np.flatnonzero(saw_all == 1)
-    last_ok = np.where(appends.last_ok == appends.last_txn, -1, appends.last_ok)
-    last = np.stack([appends.last_txn, last_ok])
-    written_key = np.nonzero(last >= 0)[1].astype(np.int32)
+    has_last = appends.last_txn >= 0
+    has_other_ok = (appends.last_ok >= 0) & (appends.last_ok != appends.last_txn)
+    writers = np.append(appends.last_txn[has_last], appends.last_ok[has_other_ok])
+    written_key = np.append(np.flatnonzero(has_last), np.flatnonzero(has_other_ok)).astype(np.int32)
+    complete_reads = np.flatnonzero(saw_all == 1)
+
     # Each key is one group, in which every source precedes every target (an unseen append).
     fan_outs = FanOuts(
-        source_group=np.append(steps.key[reads], written_key),
-        source_txn=np.append(writes.txn_of[reads], last[last >= 0]),
-        source_kind=np.repeat(np.array([RW, WW], np.uint8), [len(reads), len(written_key)]),
+        source_group=np.append(steps.key[complete_reads], written_key),
+        source_txn=np.append(writes.txn_of[complete_reads], writers),
+        source_kind=np.repeat(np.array([RW, WW], np.uint8), [len(complete_reads), len(writers)]),
         target_offset=offsets(target_key, steps.key_count),
         target_txn=target_txn,
         key=np.arange(steps.key_count, dtype=np.int32),
     )
     return with_fan_outs(graph_of(edges, len(steps.outcome)), fan_outs)
+
+
+def _unseen_appends(
+    steps: MicroOpArrays, writes: WriteIndex, order: lists_jit.ListOrder, marks: Marks
+) -> Int64s:
+    """Return the last append of each committed transaction to a key, if no read saw it."""
+    last_appends = np.flatnonzero(writes.final == 1)
+    is_unseen = order.position[steps.argument[last_appends]] < 0
+    is_committed = marks.committed[writes.txn_of[last_appends]] == 1
+    has_ordered_key = marks.unordered[steps.key[last_appends]] == 0
+    unseen: Int64s = last_appends[is_unseen & is_committed & has_ordered_key]
+    return unseen

@@ -136,10 +136,11 @@ def compare_lists(steps: MicroOpArrays, writes: WriteIndex, order: ListOrder, ma
     problems = marks.problem_flags
     for m in steps.reads:
         k = steps.key[m]
-        if not _is_prefix(steps, m, order.longest_read[k]):
+        is_prefix = _is_prefix(steps, m, order.longest_read[k])
+        if not is_prefix:
             problems[m] |= INCOMPATIBLE
             marks.unordered[k] = 1
-        elif not order.has_bad_element[k]:
+        if is_prefix and not order.has_bad_element[k]:
             continue  # ``order_versions`` has already looked at all its elements.
 
         for at in range(steps.seen_offset[m], steps.seen_offset[m + 1]):
@@ -165,21 +166,22 @@ def check_list_reads(
     # This is a hot loop, which also runs uncompiled, so its two checks are not separate calls.
     for m in steps.reads:
         t, start = writes.txn_of[m], steps.seen_offset[m]
-        left = _length(steps, m)
+        unexplained = _length(steps, m)
         external[m] = 1
 
         # Go back through the transaction's steps on this key. Each append takes one element off
-        # the end of the list, so that ``left`` elements remain to be explained.
+        # the end of the list, so that ``unexplained`` elements remain.
         for earlier in range(m - 1, steps.offset[t] - 1, -1):
             if key[earlier] != key[m]:
                 continue
-            external[m] &= external[earlier]  # A write is never marked as external.
+            if not external[earlier]:  # That step is a write, or a read after one.
+                external[m] = 0
             if steps.f[earlier] == READ:
-                if _length(steps, earlier) != left or not _is_prefix(steps, earlier, m):
+                if _length(steps, earlier) != unexplained or not _is_prefix(steps, earlier, m):
                     problems[m] |= INTERNAL
                 break
-            left -= 1
-            if left < 0 or seen[start + left] != argument[earlier]:
+            unexplained -= 1
+            if unexplained < 0 or seen[start + unexplained] != argument[earlier]:
                 problems[m] |= INTERNAL
 
         # The list must not end in the middle of another transaction's appends.
@@ -210,24 +212,25 @@ def _check_future_appends(
 def check_append_order(
     steps: MicroOpArrays, writes: WriteIndex, order: ListOrder, marks: Marks
 ) -> None:
-    """Mark reads that show an append, but not its transaction's previous one before it.
+    """Mark the reads that show a transaction's appends out of order.
 
-    A prefix of a key's longest read is skipped.
+    If T appends 1 and then 2, both [2] and [2 1] are wrong.  A prefix of a key's longest read can
+    show nothing new, so only that read and the incompatible ones are examined.
     """
     key, problems = steps.key, marks.problem_flags
-    last_read = np.full(steps.version_count, -1, np.int32)  # m, once read m has shown the version.
+    shown_by = np.full(steps.version_count, -1, np.int32)  # m, once read m has shown the version.
     for m in steps.reads:
         if m != order.longest_read[key[m]] and not problems[m] & INCOMPATIBLE:
             continue
         for at in range(steps.seen_offset[m], steps.seen_offset[m + 1]):
             version = steps.seen[at]
-            last_read[version] = m
+            shown_by[version] = m
             t = _writing_txn(writes, version)
             if t < 0 or writes.repeated[version] or not marks.committed[t]:
                 continue
             for earlier in range(writes.writer[version] - 1, steps.offset[t] - 1, -1):
                 if steps.f[earlier] == WRITE and key[earlier] == key[m]:
-                    if last_read[steps.argument[earlier]] != m:
+                    if shown_by[steps.argument[earlier]] != m:
                         problems[m] |= MISORDERED
                     break
 
@@ -237,7 +240,8 @@ def link_appends(
 ) -> Appends:
     """Add ww edges between the writers of consecutive versions.
 
-    A further edge leads past writers of unknown outcome, as it holds even if they aborted.
+    Suppose that A, B and C appended in this order, and that B's outcome is unknown.  Besides A -> B
+    and B -> C, we add A -> C, which holds even if B aborted.
     """
     appends = Appends(
         next_txn=np.full(steps.version_count, -1, np.int32),
@@ -248,26 +252,26 @@ def link_appends(
     for k, m in enumerate(order.longest_read):
         if m < 0 or marks.unordered[k]:
             continue
-        # Go backward from the last version, tracking the next committed writer, the next one other
-        # than that, and the next one whose outcome is ok.
-        next_txn = next_other = next_ok = -1
+        # Go backward from the last version.  Of the committed writers after ``at``, we track the
+        # first, the one after that, and the first whose outcome is ok.
+        following = after_following = following_ok = -1
         for at in range(steps.seen_offset[m + 1] - 1, steps.seen_offset[m] - 1, -1):
             t = _writing_txn(writes, steps.seen[at])
-            appends.next_txn[steps.seen[at]] = next_other if next_txn == t else next_txn
-            if t < 0 or t == next_txn or not marks.committed[t]:
+            appends.next_txn[steps.seen[at]] = after_following if following == t else following
+            if t < 0 or t == following or not marks.committed[t]:
                 continue
             if steps.outcome[t] == OK:
-                if next_ok < 0:
+                if following_ok < 0:
                     appends.last_ok[k] = t
-                elif next_ok not in (t, next_txn):
-                    add_edge(edges, t, next_ok, WW, k)
-                next_ok = t
-            if next_txn < 0:
+                elif following_ok not in (t, following):
+                    add_edge(edges, t, following_ok, WW, k)
+                following_ok = t
+            if following < 0:
                 appends.last_txn[k] = t
             else:
-                add_edge(edges, t, next_txn, WW, k)
-            next_txn, next_other = t, next_txn
-        appends.first_txn[k] = next_txn
+                add_edge(edges, t, following, WW, k)
+            following, after_following = t, following
+        appends.first_txn[k] = following
     return appends
 
 

@@ -17,7 +17,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 from dataclasses import dataclass, replace
-from typing import Final
+from typing import Final, NamedTuple
 
 import numpy as np
 
@@ -66,6 +66,28 @@ class _VersionPairs:
     earlier: Int32s
     later: Int32s
 
+    def where(self, mask: Bools) -> _VersionPairs:
+        return _VersionPairs(self.earlier[mask], self.later[mask])
+
+    def followed_by(self, other: _VersionPairs) -> _VersionPairs:
+        return _VersionPairs(
+            np.concatenate([self.earlier, other.earlier]), np.concatenate([self.later, other.later])
+        )
+
+
+class _Readers(NamedTuple):
+    """The transaction ``txn[i]`` read ``slot[i]`` before it wrote that key itself."""
+
+    slot: Int32s
+    txn: Int32s
+
+
+class WritesBeforeFinalReads(NamedTuple):
+    """The step ``write[i]`` was confirmed before the final read ``read[i]`` of its key began."""
+
+    write: Int64s
+    read: Int64s
+
 
 def infer_from_registers(columns: TxnColumns, options: KeyAssumptions | None = None) -> Inferred:
     """Infer the dependencies between transactions, and find reads that no order could explain.
@@ -80,7 +102,7 @@ def infer_from_registers(columns: TxnColumns, options: KeyAssumptions | None = N
     marks = initial_marks(steps)
     sized(check_register_reads, steps.work)(steps, writes, marks)
     edges = new_edges(len(steps.reads))
-    slot, later = sized(link_register_reads, steps.work)(steps, writes, marks.external, edges)
+    reads = sized(link_register_reads, steps.work)(steps, writes, marks.external, edges)
     inferred = Inferred(
         columns=columns,
         writes=writes,
@@ -96,73 +118,87 @@ def infer_from_registers(columns: TxnColumns, options: KeyAssumptions | None = N
         graph=graph_of(edges, len(columns.index)),
     )
 
-    is_external = (slot >= 0) & (marks.external[steps.reads] == 1)
-    readers = slot[is_external], writes.txn_of[steps.reads[is_external]]
-    is_replaced = (later >= 0) & (later != slot)
-    replaced = _VersionPairs(slot[is_replaced], later[is_replaced])
+    is_external = (reads.slot >= 0) & (marks.external[steps.reads] == 1)
+    readers = _Readers(reads.slot[is_external], writes.txn_of[steps.reads[is_external]])
+    is_replaced = (reads.replaced_by >= 0) & (reads.replaced_by != reads.slot)
+    replaced = _VersionPairs(reads.slot, reads.replaced_by).where(is_replaced)
     return _add_version_order_edges(inferred, readers, replaced, options or KeyAssumptions())
 
 
 def _add_version_order_edges(
-    inferred: Inferred,
-    readers: tuple[Int32s, Int32s],
-    replaced: _VersionPairs,
-    options: KeyAssumptions,
+    inferred: Inferred, readers: _Readers, replaced: _VersionPairs, options: KeyAssumptions
 ) -> Inferred:
     """Add to ``inferred`` the ww and rw edges that follow from the order of each key's writes.
 
-    ``readers`` has pairs (slot, transaction that read it) as two arrays. ``replaced`` has the pairs
-    of versions where one transaction read the earlier one and then wrote the later one.
+    ``replaced`` has the pairs of versions where one transaction read the earlier one and then wrote
+    the later one.
     """
-    columns, writes = inferred.columns, inferred.writes
-    versions, keys = len(columns.values), len(columns.keys)
+    columns = inferred.columns
     inferred = replace(inferred, final_reader=_final_readers(inferred, options))
     assumed = _assumed_pairs(inferred, options)
+    cyclic_keys = _NO_KEYS
+    if len(assumed.earlier):
+        cyclic_keys = _cyclic_keys(columns, replaced.followed_by(assumed))
 
-    # Collect the pairs in which ``slots[i]`` precedes ``later[i]``, without the assumed ones of
-    # keys on which the assumptions contradict each other.
-    slots = np.concatenate([replaced.earlier, assumed.earlier])
-    later = np.concatenate([replaced.later, assumed.later])
-    cyclic = _cyclic_keys(columns, slots, later) if len(assumed.earlier) else _NO_KEYS
-    # A pair that puts something before an initial state is a contradiction, and gives no edge.
-    keep = later < versions
-    keep[keep] = ~np.isin(columns.version_key[later[keep]], cyclic)
-    # Keep all pairs of ``replaced``: a cycle among them is also a cycle of transactions.
-    keep[: len(replaced.earlier)] = True
-    slots, later = slots[keep], later[keep]
-    certain = _certainly_written(inferred, later) & ~_have_same_writer(inferred, slots, later)
-    slots, later = slots[certain], later[certain]
-
-    # A version without a known predecessor at least follows the initial state of its key.
-    first = _without_predecessor(inferred, later)
-    slots = np.concatenate([slots, versions + columns.version_key[first]])
-    later = np.concatenate([later, first])
-
-    # The readers (rw) and the writer (ww) of a slot precede the writers of its later versions.
-    target_slot, target_txn = distinct_pairs(slots, writes.txn_of[writes.writer[later]])
-    written = distinct(target_slot[target_slot < versions])
-    written = written[_certainly_written(inferred, written)]
-    fan_outs = FanOuts(
-        source_group=np.concatenate([readers[0], written]).astype(np.int32),
-        source_txn=np.concatenate([readers[1], writes.txn_of[writes.writer[written]]]),
-        source_kind=np.repeat(
-            np.array([RW, WW_INFERRED], np.uint8), [len(readers[0]), len(written)]
-        ),
-        target_offset=offsets(target_slot, versions + keys),
-        target_txn=target_txn,
-        key=np.concatenate([columns.version_key, np.arange(keys, dtype=np.int32)]),
-    )
-    graph = with_fan_outs(inferred.graph, fan_outs)
+    pairs = _with_initial_pairs(inferred, _usable_pairs(inferred, replaced, assumed, cyclic_keys))
+    graph = with_fan_outs(inferred.graph, _overwrite_fan_outs(inferred, readers, pairs))
     # The ww edges so far are ``WW_INFERRED``, which count only from read committed up. Interleaved
     # and assumed pairs get plain ww edges as well, which can form a G0.
-    graph = _with_assumed(inferred, graph, _interleaved_pairs(inferred, slots, later), _NO_KEYS)
-    graph = _with_assumed(inferred, graph, assumed, cyclic)
+    graph = _with_ww_edges(inferred, graph, _interleaved_pairs(inferred, pairs))
+    graph = _with_ww_edges(inferred, graph, assumed, skipped_keys=cyclic_keys)
 
     # A key that is cyclic even without assumptions is reported as a cycle of transactions.
-    if len(cyclic):
-        cyclic = cyclic[~np.isin(cyclic, _cyclic_keys(columns, replaced.earlier, replaced.later))]
+    cyclic_only_by_assumption = _NO_KEYS
+    if len(cyclic_keys):
+        cyclic_only_by_assumption = np.setdiff1d(cyclic_keys, _cyclic_keys(columns, replaced))
     return replace(
-        inferred, cyclic_keys=tuple(map(int, cyclic)), graph=weaken_unacknowledged(graph, columns)
+        inferred,
+        cyclic_keys=tuple(map(int, cyclic_only_by_assumption)),
+        graph=weaken_unacknowledged(graph, columns),
+    )
+
+
+def _usable_pairs(
+    inferred: Inferred, replaced: _VersionPairs, assumed: _VersionPairs, cyclic_keys: Int32s
+) -> _VersionPairs:
+    """Return those of the ``replaced`` and ``assumed`` pairs that order two transactions."""
+    columns = inferred.columns
+    # An assumption is contradictory if it puts something before an initial state, or is on a cyclic
+    # key.  A cycle among ``replaced`` stays, because it is also a cycle of transactions.
+    assumed = assumed.where(assumed.later < len(columns.values))
+    assumed = assumed.where(~np.isin(columns.version_key[assumed.later], cyclic_keys))
+
+    pairs = replaced.followed_by(assumed)
+    is_written = _certainly_written(inferred, pairs.later)
+    return pairs.where(is_written & ~_have_same_writer(inferred, pairs))
+
+
+def _with_initial_pairs(inferred: Inferred, pairs: _VersionPairs) -> _VersionPairs:
+    """Add that each version without a known predecessor follows the initial state of its key."""
+    columns = inferred.columns
+    first = _without_predecessor(inferred, pairs.later)
+    initial_slot = len(columns.values) + columns.version_key[first]
+    return pairs.followed_by(_VersionPairs(initial_slot, first))
+
+
+def _overwrite_fan_outs(inferred: Inferred, readers: _Readers, pairs: _VersionPairs) -> FanOuts:
+    """Put the readers (rw) and the writer (ww) of each slot before those who overwrote it."""
+    columns, writes = inferred.columns, inferred.writes
+    version_count, key_count = len(columns.values), len(columns.keys)
+    overwriter = writes.txn_of[writes.writer[pairs.later]]
+    target_slot, target_txn = distinct_pairs(pairs.earlier, overwriter)
+
+    overwritten = distinct(target_slot[target_slot < version_count])
+    overwritten = overwritten[_certainly_written(inferred, overwritten)]
+    return FanOuts(
+        source_group=np.concatenate([readers.slot, overwritten]).astype(np.int32),
+        source_txn=np.concatenate([readers.txn, writes.txn_of[writes.writer[overwritten]]]),
+        source_kind=np.repeat(
+            np.array([RW, WW_INFERRED], np.uint8), [len(readers.slot), len(overwritten)]
+        ),
+        target_offset=offsets(target_slot, version_count + key_count),
+        target_txn=target_txn,
+        key=np.concatenate([columns.version_key, np.arange(key_count, dtype=np.int32)]),
     )
 
 
@@ -174,16 +210,13 @@ def _certainly_written(inferred: Inferred, version: Int32s) -> Bools:
     return certain
 
 
-def _have_same_writer(inferred: Inferred, slots: Int32s, later: Int32s) -> Bools:
-    """Return, for each pair of versions, whether the same transaction wrote both.
-
-    Pair i is ``slots[i]`` and ``later[i]``. A key's initial state has no writer, so it gives False.
-    """
+def _have_same_writer(inferred: Inferred, pairs: _VersionPairs) -> Bools:
+    """Return, for each pair of versions, whether the same transaction wrote both."""
     writer, txn_of = inferred.writes.writer, inferred.writes.txn_of
-    versions = len(writer)
-    earlier = np.append(writer, np.full(len(inferred.columns.keys), -1, dtype=np.int32))[slots]
-    same: Bools = (earlier >= 0) & (slots < versions)
-    same &= txn_of[earlier] == txn_of[writer[later]]
+    # The initial states have no writer.
+    writer_of_slot = np.append(writer, np.full(len(inferred.columns.keys), -1, dtype=np.int32))
+    earlier, later = writer_of_slot[pairs.earlier], writer[pairs.later]
+    same: Bools = (earlier >= 0) & (txn_of[earlier] == txn_of[later])
     return same
 
 
@@ -194,29 +227,31 @@ def _without_predecessor(inferred: Inferred, later: Int32s) -> Int32s:
     (earlier, later). Values that were written more than once are left out.
     """
     columns, writes = inferred.columns, inferred.writes
-    final = np.flatnonzero((columns.f == WRITE) & (writes.final == 1))
-    final = final[inferred.committed[writes.txn_of[final]] == 1]
-    version = columns.argument[final]
+    last_writes = np.flatnonzero((columns.f == WRITE) & (writes.final == 1))
+    last_writes = last_writes[inferred.committed[writes.txn_of[last_writes]] == 1]
+    version = columns.argument[last_writes]
     known = np.zeros(len(columns.values), dtype=np.bool_)
     known[later] = True
-    usable = ~known[version] & (writes.repeated[version] == 0) & (writes.writer[version] == final)
+    usable = (
+        ~known[version] & (writes.repeated[version] == 0) & (writes.writer[version] == last_writes)
+    )
     first: Int32s = version[usable].astype(np.int32)
     return first
 
 
-def _cyclic_keys(columns: TxnColumns, slots: Int32s, later: Int32s) -> Int32s:
+def _cyclic_keys(columns: TxnColumns, pairs: _VersionPairs) -> Int32s:
     """Return the keys whose version order is contradictory.
 
-    Version ``slots[i]`` must precede version ``later[i]``; either may be a key's initial state. A
-    key is returned if its pairs form a cycle, or if they put anything before the initial state.
+    That is so if its pairs form a cycle, or if they put anything before the initial state.
     """
-    versions, keys = len(columns.values), len(columns.keys)
-    found, component = strong_components(versions + keys, slots, later)
-    into_initial = later >= versions
-    if found == versions + keys and not into_initial.any():
+    slots, later = pairs.earlier, pairs.later
+    version_count, key_count = len(columns.values), len(columns.keys)
+    component_count, component = strong_components(version_count + key_count, slots, later)
+    into_initial = later >= version_count
+    if component_count == version_count + key_count and not into_initial.any():
         return _NO_KEYS
     bad = (component[slots] == component[later]) | into_initial
-    key_of_slot = np.concatenate([columns.version_key, np.arange(keys, dtype=np.int32)])
+    key_of_slot = np.concatenate([columns.version_key, np.arange(key_count, dtype=np.int32)])
     keys_of: Int32s = distinct(key_of_slot[later[bad]]).astype(np.int32)
     return keys_of
 
@@ -240,40 +275,46 @@ def _final_readers(inferred: Inferred, options: KeyAssumptions) -> dict[int, int
     return last
 
 
-def writes_before_final_reads(inferred: Inferred, options: KeyAssumptions) -> Int64s:
-    """Return a row (write, read) for each write confirmed before an ambiguous final read.
+def writes_before_final_reads(
+    inferred: Inferred, options: KeyAssumptions
+) -> WritesBeforeFinalReads:
+    """Return each write that was confirmed before an ambiguous final read, with that read.
 
     A read is ambiguous if several writes have its value.  Only each key's last final read counts.
     """
     columns, writes = inferred.columns, inferred.writes
     is_final = np.isin(columns.index, [index for _, index in options.final_reads])
-    last = np.full(len(columns.keys), -1)
+    final_read = np.zeros(len(columns.keys), dtype=np.int64)
+    has_ambiguous_final_read = np.zeros(len(columns.keys), dtype=np.bool_)
     for read in np.flatnonzero(is_final[writes.txn_of] & (columns.f == READ)).tolist():
         key = columns.key[read]
         if (columns.keys[key], columns.index[writes.txn_of[read]]) in options.final_reads:
             seen = columns.seen[columns.seen_offset[read] : columns.seen_offset[read + 1]]
-            last[key] = read if writes.repeated[seen].any() else -1
+            final_read[key] = read
+            has_ambiguous_final_read[key] = writes.repeated[seen].any()
 
-    write = np.flatnonzero((writes.final == 1) & (last[columns.key] >= 0))
-    pairs: Int64s = np.stack([write, last[columns.key[write]]], axis=1)
-    writer, reader = writes.txn_of[pairs].T
-    is_before = _confirmed_at(inferred, options)[writer] < columns.invoked[reader]
-    return pairs.compress(is_before, axis=0)
+    last_writes = np.flatnonzero((writes.final == 1) & has_ambiguous_final_read[columns.key])
+    reads = final_read[columns.key[last_writes]]
+    confirmed_ns = _confirmed_at(inferred, options)[writes.txn_of[last_writes]]
+    is_before = confirmed_ns < columns.invoked[writes.txn_of[reads]]
+    return WritesBeforeFinalReads(last_writes[is_before], reads[is_before])
 
 
 def _by_final_reads(inferred: Inferred, options: KeyAssumptions) -> Iterator[tuple[int, int]]:
-    """Yield (earlier, final) for each version that was confirmed before a final read of its key."""
+    """Pair each version that was confirmed before a final read with the version that this saw."""
     columns, writes = inferred.columns, inferred.writes
     confirmed_at = _confirmed_at(inferred, options)
     finals: dict[int, list[tuple[int, int]]] = {}
-    for final, reader in inferred.final_reader.items():
-        finals.setdefault(int(columns.version_key[final]), []).append((final, reader))
+    for final_version, reader in inferred.final_reader.items():
+        finals.setdefault(int(columns.version_key[final_version]), []).append(
+            (final_version, reader)
+        )
     for write in np.flatnonzero((columns.f == WRITE) & (writes.final == 1)).tolist():
         version = int(columns.argument[write])
-        for final, reader in finals.get(int(columns.key[write]), ()):
+        for final_version, reader in finals.get(int(columns.key[write]), ()):
             is_before = confirmed_at[writes.txn_of[write]] < columns.invoked[reader]
-            if is_before and final != version and not writes.repeated[version]:
-                yield version, final
+            if is_before and final_version != version and not writes.repeated[version]:
+                yield version, final_version
 
 
 def _confirmed_at(inferred: Inferred, options: KeyAssumptions) -> Int64s:
@@ -317,24 +358,26 @@ class _KeyAccess:
 def _key_accesses(inferred: Inferred) -> Iterator[_KeyAccess]:
     """Yield a ``_KeyAccess`` for each committed transaction and each key that it read or wrote."""
     columns, writes = inferred.columns, inferred.writes
-    versions = len(columns.values)
+    version_count = len(columns.values)
     for txn in np.flatnonzero(inferred.committed):
-        ends: dict[int, list[int]] = {}
+        slots_by_key: dict[int, list[int]] = {}
         for m in range(int(columns.offset[txn]), int(columns.offset[txn + 1])):
             key = int(columns.key[m])
             if columns.f[m] == WRITE:
                 if writes.final[m]:
-                    ends.setdefault(key, []).append(int(columns.argument[m]))
+                    slots_by_key.setdefault(key, []).append(int(columns.argument[m]))
             elif columns.outcome[txn] == OK and inferred.external[m]:
                 start = columns.seen_offset[m]
                 empty = columns.seen_offset[m + 1] == start
-                slot = versions + key if empty else int(columns.seen[start])
-                ends.setdefault(key, []).append(slot)
+                slot = version_count + key if empty else int(columns.seen[start])
+                slots_by_key.setdefault(key, []).append(slot)
 
-        for key, slots in ends.items():
+        for key, slots in slots_by_key.items():
             # A value that was written twice has no single position in the order.
-            if once := [slot for slot in slots if slot >= versions or not writes.repeated[slot]]:
-                yield _KeyAccess(int(txn), key, once[0], once[-1])
+            if unambiguous := [
+                slot for slot in slots if slot >= version_count or not writes.repeated[slot]
+            ]:
+                yield _KeyAccess(int(txn), key, unambiguous[0], unambiguous[-1])
 
 
 def _by_process(inferred: Inferred) -> Iterator[tuple[int, int]]:
@@ -342,9 +385,9 @@ def _by_process(inferred: Inferred) -> Iterator[tuple[int, int]]:
     process, session = inferred.columns.process, inferred.columns.session
     latest: dict[tuple[int, int], int] = {}
     for access in _key_accesses(inferred):
-        before = latest.get((int(session[access.txn]), access.key), access.first)
+        before = latest.get((int(session[access.txn]), access.key))
         latest[int(process[access.txn]), access.key] = access.last
-        if before != access.first:
+        if before is not None and before != access.first:
             yield before, access.first
 
 
@@ -382,7 +425,7 @@ def _by_real_time(inferred: Inferred) -> Iterator[tuple[int, int]]:
             waiting[access.key].append(access)
 
 
-def _interleaved_pairs(inferred: Inferred, slots: Int32s, later: Int32s) -> _VersionPairs:
+def _interleaved_pairs(inferred: Inferred, pairs: _VersionPairs) -> _VersionPairs:
     """Return the pairs of versions that show two transactions overwriting each other on one key.
 
     For example, the versions of x are ordered a1, b, a2, where A wrote a1 and a2, and B wrote b.
@@ -390,9 +433,8 @@ def _interleaved_pairs(inferred: Inferred, slots: Int32s, later: Int32s) -> _Ver
     """
     writes, version_key = inferred.writes, inferred.columns.version_key
     writer = writes.writer
-    known = slots < len(writer)
-    slots = slots[known].astype(np.int64)
-    later = later[known].astype(np.int64)
+    written = pairs.where(pairs.earlier < len(writer))
+    slots, later = written.earlier.astype(np.int64), written.later.astype(np.int64)
 
     # ``a << 32 | b`` packs a pair into one number. Drop the pairs that occur in both orders.
     circular = np.isin(slots << 32 | later, later << 32 | slots)
@@ -410,19 +452,15 @@ def _interleaved_pairs(inferred: Inferred, slots: Int32s, later: Int32s) -> _Ver
     return _VersionPairs(slots[both].astype(np.int32), later[both].astype(np.int32))
 
 
-def _with_assumed(
-    inferred: Inferred, graph: Graph, assumed: _VersionPairs, cyclic: Int32s
+def _with_ww_edges(
+    inferred: Inferred, graph: Graph, pairs: _VersionPairs, *, skipped_keys: Int32s = _NO_KEYS
 ) -> Graph:
-    """Add a ww edge for each pair (earlier, later) of versions whose order is only assumed.
-
-    The edge leads from the earlier version's writer to the later one's. ``cyclic`` lists the keys
-    to skip, because the order of their versions is contradictory.
-    """
+    """Add a ww edge from the writer of each earlier version to the writer of the later one."""
     columns, writes = inferred.columns, inferred.writes
-    between = (assumed.earlier < len(columns.values)) & (assumed.later < len(columns.values))
-    slot, later = assumed.earlier[between], assumed.later[between]
+    between = (pairs.earlier < len(columns.values)) & (pairs.later < len(columns.values))
+    slot, later = pairs.earlier[between], pairs.later[between]
     keep = _certainly_written(inferred, slot) & _certainly_written(inferred, later)
-    keep &= ~np.isin(columns.version_key[slot], cyclic)
+    keep &= ~np.isin(columns.version_key[slot], skipped_keys)
     slot, later = slot[keep], later[keep]
     src: Int32s = writes.txn_of[writes.writer[slot]]
     dst: Int32s = writes.txn_of[writes.writer[later]]

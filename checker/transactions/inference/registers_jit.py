@@ -107,16 +107,19 @@ def link_register_reads(
 
         slot[i] = version if version >= 0 else steps.version_count + key[m]
         w = writes.writer[version] if version >= 0 else -1
-        if w >= 0 and steps.outcome[txn_of[w]] != FAILED and txn_of[w] != t:
+        saw_other_txn = w >= 0 and steps.outcome[txn_of[w]] != FAILED and txn_of[w] != t
+        if saw_other_txn:
             add_edge(edges, txn_of[w], t, WR, key[m])
-        elif not external[m]:
-            continue  # It follows its own transaction's write, and saw no other one's valid write.
+        if not saw_other_txn and not external[m]:
+            continue  # It follows its own transaction's write, so it orders nothing.
 
-        # Find the last write with which the transaction replaced what it has read.
+        # Find the last write with which the transaction replaced what it has read.  In "read x;
+        # write 2; read x; write 3", the first read is replaced by 3.  In "read x; read x; write 2",
+        # only the second read is paired with the write.
         for later in range(m + 1, steps.offset[t + 1]):
             if key[later] == key[m]:
                 if steps.f[later] == WRITE:
                     replaced_by[i] = steps.argument[later]
-                elif replaced_by[i] < 0:  # Any later write is paired with this later read instead.
+                elif replaced_by[i] < 0:
                     break
     return RegisterReads(slot, replaced_by)

@@ -3,7 +3,8 @@
 Such a model holds if the writes of each key can be ordered so that no cycle arises which the model
 forbids (Adya 1999). All of these models forbid G1c, so one order of commits orders every key. The
 search picks such an order, and looks for a forbidden cycle. If it finds one, then one of the few
-decisions on which the cycle rests must be wrong, and each is reversed in turn.
+decisions on which the cycle rests must be wrong, and each is reversed in turn.  This is
+backtracking with conflict-directed backjumping.
 
 Example: A and B write x, and C reads first A's x, then B's. If A wrote first, C missed B's write
 although it saw it; if B did, C missed A's. Consistent view allows neither.
@@ -16,7 +17,7 @@ from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from heapq import heapify, heappop, heappush
 from types import MappingProxyType
-from typing import Final, TypeAlias
+from typing import Final, NamedTuple, TypeAlias
 
 import numpy as np
 
@@ -25,10 +26,15 @@ from hearsay.checker.transactions.common_jit import PROCESS, REALTIME, RW, WR, W
 from hearsay.checker.transactions.consistency_models import ruled_out_by
 from hearsay.checker.transactions.cycles.classes import CycleEdge
 from hearsay.checker.transactions.cycles.find import find_cycles
-from hearsay.checker.transactions.cycles.graph import cyclic_edge_mask, strong_components
+from hearsay.checker.transactions.cycles.graph import Graph, cyclic_edge_mask, strong_components
 from hearsay.checker.transactions.describer import TxnDescriber
 from hearsay.checker.transactions.inference.base import Inferred, writer_mask
-from hearsay.checker.transactions.polygraph.problem import Accesses, polygraph_of
+from hearsay.checker.transactions.polygraph.problem import (
+    Accesses,
+    initial_txn,
+    polygraph_of,
+    write_of_each_read,
+)
 from hearsay.checker.transactions.polygraph.solve import Solution
 from hearsay.histories.columns.columns import Int64s
 from hearsay.histories.columns.txn_columns import OK, READ
@@ -46,7 +52,7 @@ FORBIDDEN_ANOMALY: Final[Mapping[str, str]] = MappingProxyType(
 """The models that are decided here, weakest first, each with the anomaly that defines it."""
 
 _TRIES_MAX: Final = 500
-"""The most orders of commits that one search tries; each may add a level of recursion."""
+"""The most orders of commits that one search tries, each a possible level of recursion; a guess."""
 
 Pair: TypeAlias = tuple[int, int]
 """Two transactions that wrote the same key, the earlier one first."""
@@ -72,6 +78,14 @@ class _Refutation:
     cases: tuple[Case, ...]
 
 
+class _Read(NamedTuple):
+    """A read of ``key``, and the other transaction whose write it saw, if there is one."""
+
+    micro_op: int
+    source: int | None
+    key: int
+
+
 class CaseSearch:
     """Searches for an order of the writes under which a history satisfies a model.
 
@@ -81,9 +95,6 @@ class CaseSearch:
         model: A key of ``FORBIDDEN_ANOMALY``.
         budget: Only its deadline is used.
         is_list_append: True if reads return lists.
-
-    Attributes:
-        cases: After the answer ``NO_ORDER``, cases that cover every order of writes without G1c.
     """
 
     def __init__(
@@ -114,7 +125,6 @@ class CaseSearch:
         ):
             self._successors[src].append(dst)
         self._tries_left = _TRIES_MAX
-        self.cases: tuple[Case, ...] = ()
 
     def answer(self) -> Solution:
         """Return whether there is such an order.
@@ -126,10 +136,15 @@ class CaseSearch:
             refutation = self._refute(())
         except TimeoutError:
             return Solution.TIME_LIMIT
-        if refutation is None:
-            return Solution.ORDER
-        self.cases = refutation.cases
-        return Solution.NO_ORDER
+        return Solution.ORDER if refutation is None else Solution.NO_ORDER
+
+    def refuting_cases(self) -> tuple[Case, ...]:
+        """Return cases that cover every order of writes without G1c, if the search finds them."""
+        try:
+            refutation = self._refute(())
+        except TimeoutError:
+            return ()
+        return () if refutation is None else refutation.cases
 
     def _refute(self, fixed: tuple[Pair, ...]) -> _Refutation | None:
         """Return a proof that no order with the pairs ``fixed`` will do, or None if one does."""
@@ -145,25 +160,28 @@ class CaseSearch:
             return None
 
         # The cycle goes away only if one of its assumptions is reversed, so try each that is free.
-        # The last transaction stands for the initial state, which no write can precede.
-        initial = self._accesses.txn_count - 1
+        # No write can precede the initial state.
+        initial = initial_txn(self._accesses)
         assumptions = [pair for pair in dict.fromkeys(case.assumptions) if pair[0] != initial]
         conflict_set = {pair for pair in assumptions if pair in fixed}
         cases: tuple[Case, ...] = ()
         # An assumption is implied if its reverse is impossible, and the proof need not state it.
         implied: set[Pair] = set()
         for first, second in (pair for pair in assumptions if pair not in fixed):
-            reverse = self._refute((*fixed, (second, first)))
-            if reverse is None:
-                return None
-            if (second, first) not in reverse.conflict_set:
-                return reverse  # The reversal is not to blame, so the others would fail alike.
+            refutation_of_reverse = self._refute((*fixed, (second, first)))
+            if refutation_of_reverse is None:
+                return None  # An order with the reversed pair will do.
+            if (second, first) not in refutation_of_reverse.conflict_set:
+                # The reversal is not to blame, so the others would fail alike.
+                return refutation_of_reverse
 
-            contradicts_known_order = len(reverse.conflict_set) == 1 and not reverse.cases
+            contradicts_known_order = (
+                len(refutation_of_reverse.conflict_set) == 1 and not refutation_of_reverse.cases
+            )
             if contradicts_known_order:
                 implied.add((first, second))
-            conflict_set |= reverse.conflict_set - {(second, first)}
-            cases += reverse.cases
+            conflict_set |= refutation_of_reverse.conflict_set - {(second, first)}
+            cases += refutation_of_reverse.cases
 
         case = Case(tuple(pair for pair in assumptions if pair not in implied), case.cycle)
         return _Refutation(frozenset(conflict_set), (case, *cases))
@@ -205,24 +223,11 @@ class CaseSearch:
     def _forbidden_cycle(self, rank: Int64s) -> Case | None:
         """Return a cycle that the model forbids, if transactions commit in the order ``rank``."""
         accesses = self._accesses
-        order = np.lexsort((rank[accesses.writer], accesses.key))
+        ordered_writes = np.lexsort((rank[accesses.writer], accesses.key))
         if self._model in ("monotonic-atomic-view", "update-atomic"):
-            return next(self._missed_write_cases(order, rank), None)
+            return next(self._missed_write_cases(ordered_writes, rank), None)
 
-        # For each write, find the transaction that writes its key next.
-        successor = np.full(len(order), -1, dtype=np.int32)
-        successor[order[:-1]] = np.where(np.diff(accesses.key) == 0, accesses.writer[order[1:]], -1)
-
-        # The writer and the readers of each version come before the writer of the next.
-        read = np.repeat(np.arange(len(order)), np.diff(accesses.reader_offset))
-        version = np.append(np.arange(len(order)), read)
-        src = np.append(accesses.writer, accesses.reader)
-        dst = successor[version]
-        kind = np.repeat(np.array([WW, RW], dtype=np.uint8), [len(order), len(read)])
-        graph = self._inferred.graph
-        new = (dst >= 0) & (src != dst) & (src < graph.txn_count)
-        graph = graph.with_edges(src[new], dst[new], kind[new], accesses.key[version[new]])
-
+        graph = self._graph_for(ordered_writes)
         cycles = find_cycles(
             graph,
             cyclic_edge_mask(graph),
@@ -231,40 +236,62 @@ class CaseSearch:
             requested=(),
             deadline=self._budget.deadline,
         )
-        found = [cycle.steps for cycle in cycles.found if self._model in ruled_out_by([cycle.name])]
+        found = [cycle.edges for cycle in cycles.found if self._model in ruled_out_by([cycle.name])]
         if not found and self._model in ruled_out_by(cycles.undecided):
             raise TimeoutError
         cycle = min(found, key=len, default=None)
         return None if cycle is None else Case(self._assumptions_of(cycle, rank), cycle)
 
-    def _missed_write_cases(self, order: Int64s, rank: Int64s) -> Iterator[Case]:
+    def _graph_for(self, ordered_writes: Int64s) -> Graph:
+        """Return the dependencies if the writes of each key took effect in this order."""
+        accesses, graph = self._accesses, self._inferred.graph
+        next_writer = np.full(len(ordered_writes), -1, dtype=np.int32)
+        has_next = np.diff(accesses.key) == 0
+        next_writer[ordered_writes[:-1]] = np.where(
+            has_next, accesses.writer[ordered_writes[1:]], -1
+        )
+
+        # The writer and the readers of each write come before the writer of the next.
+        src = np.append(accesses.writer, accesses.reader)
+        overwritten = np.append(np.arange(len(ordered_writes)), write_of_each_read(accesses))
+        dst = next_writer[overwritten]
+        kind = np.repeat(
+            np.array([WW, RW], dtype=np.uint8), [len(ordered_writes), len(accesses.reader)]
+        )
+        key = accesses.key[overwritten]
+        is_edge = (dst >= 0) & (src != dst) & (src != initial_txn(accesses))
+        return graph.with_edges(src[is_edge], dst[is_edge], kind[is_edge], key[is_edge])
+
+    def _missed_write_cases(self, ordered_writes: Int64s, rank: Int64s) -> Iterator[Case]:
         """Yield a cycle for each read that missed the write of a transaction that it had to see.
 
         Under monotonic atomic view, a read must see the transactions that earlier reads saw. Under
         update atomicity, it must see all that its transaction read from or overwrote.
 
         Args:
-            order: The writes, sorted by key and then by ``rank``.
+            ordered_writes: The writes, sorted by key and then by ``rank``.
             rank: The position of each transaction in the order of commits.
         """
         accesses = self._accesses
         sort_keys = list(
-            zip(accesses.key.tolist(), rank[accesses.writer[order]].tolist(), strict=True)
+            zip(accesses.key.tolist(), rank[accesses.writer[ordered_writes]].tolist(), strict=True)
         )
         is_update = self._model == "update-atomic"
         for row in np.flatnonzero(self._inferred.columns.outcome == OK).tolist():
-            reads, sources = self._reads_with_sources(row)
+            reads = self._reads_of(row)
             written = self._keys_written(row) if is_update else set()
-            for i, (source, key) in enumerate(sources):
-                if source is None or not self._inferred.external[reads[i]]:
+            for i, (micro_op, source, key) in enumerate(reads):
+                if source is None or not self._inferred.external[micro_op]:
                     continue
+
+                must_see = reads if is_update else reads[:i]
+                key_by_seen_txn = {read.source: read.key for read in must_see}
 
                 # The read has missed the writers of its key that commit between its source and
                 # its own transaction.
-                key_by_seen_txn = dict(sources if is_update else sources[:i])
                 begin = bisect(sort_keys, (key, rank[source]))
                 end = bisect(sort_keys, (key, rank[row]))
-                for missed in accesses.writer[order[begin:end]].tolist():
+                for missed in accesses.writer[ordered_writes[begin:end]].tolist():
                     miss = CycleEdge(src=row, dst=missed, kind=RW, key=key)
                     if missed in key_by_seen_txn:
                         saw = CycleEdge(src=missed, dst=row, kind=WR, key=key_by_seen_txn[missed])
@@ -274,11 +301,10 @@ class CaseSearch:
                         assumptions = ((source, missed), (missed, row))
                         yield Case(assumptions=assumptions, cycle=(miss, overwrote))
 
-    def _reads_with_sources(self, row: int) -> tuple[list[int], list[tuple[int | None, int]]]:
-        """Return the reads of a transaction, and for each of them its ``_source`` and its key."""
+    def _reads_of(self, row: int) -> list[_Read]:
         columns = self._inferred.columns
-        reads = [step for step in self._describer.micro_ops(row) if columns.f[step] == READ]
-        return reads, [(self._source(read, row), int(columns.key[read])) for read in reads]
+        reads = (step for step in self._describer.micro_ops(row) if columns.f[step] == READ)
+        return [_Read(read, self._source(read, row), int(columns.key[read])) for read in reads]
 
     def _source(self, micro_op: int, row: int) -> int | None:
         """Return the other transaction whose write a read saw, or None if there is none.
@@ -293,7 +319,7 @@ class CaseSearch:
                 return writer
             if not self._is_list_append:
                 return None
-        return self._accesses.txn_count - 1
+        return initial_txn(self._accesses)
 
     def _keys_written(self, row: int) -> set[int]:
         accesses = self._accesses
@@ -302,24 +328,33 @@ class CaseSearch:
 
     def _assumptions_of(self, cycle: Sequence[CycleEdge], rank: Int64s) -> tuple[Pair, ...]:
         """Return pairs of writers such that the cycle arises in every order that has them all."""
-        accesses = self._accesses
         pairs: list[Pair] = []
-        # ``run`` is the step that began the last pair, while that may be extended. For example,
+        # This is the edge that began the last pair, while that may be extended.  For example,
         # T1 -ww-> T2 -ww-> T3 on one key gives the single pair (T1, T3).
-        run: CycleEdge | None = None
-        for step in cycle:
-            if run and step.kind == WW and step.key == run.key and step.dst != run.src:
+        chain_start: CycleEdge | None = None
+        for edge in cycle:
+            if chain_start is not None and _continues_chain(chain_start, edge):
                 # The writes that the cycle only passes, on its way to a later one, do not matter.
-                pairs[-1] = pairs[-1][0], step.dst
-                continue
-
-            # An rw edge assumes that the version which was read is older than the one missed.
-            first = step.src
-            if step.kind == RW:
-                read = accesses.read[slice(*accesses.read_offset[step.src : step.src + 2])]
-                sources = accesses.writer[read[accesses.key[read] == step.key]].tolist()
-                first = min(sources, key=rank.__getitem__, default=step.dst)
-            run = step if step.kind != WR and rank[first] < rank[step.dst] else None
-            if run:
-                pairs.append((first, step.dst))
+                pairs[-1] = pairs[-1][0], edge.dst
+            elif (older := self._older_writer(edge, rank)) is not None:
+                pairs.append((older, edge.dst))
+                chain_start = edge
+            else:
+                chain_start = None
         return tuple(pairs)
+
+    def _older_writer(self, edge: CycleEdge, rank: Int64s) -> int | None:
+        """Return the transaction that must write before ``edge.dst`` for this edge to exist."""
+        if edge.kind == WR:
+            return None
+        older: int | None = edge.src
+        if edge.kind == RW:  # The version that was read must be older than the one missed.
+            accesses = self._accesses
+            seen = accesses.read[slice(*accesses.read_offset[edge.src : edge.src + 2])]
+            sources = accesses.writer[seen[accesses.key[seen] == edge.key]].tolist()
+            older = min(sources, key=rank.__getitem__, default=None)
+        return older if older is not None and rank[older] < rank[edge.dst] else None
+
+
+def _continues_chain(chain_start: CycleEdge, edge: CycleEdge) -> bool:
+    return edge.kind == WW and edge.key == chain_start.key and edge.dst != chain_start.src

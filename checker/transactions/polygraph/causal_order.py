@@ -13,7 +13,7 @@ from __future__ import annotations
 from collections import deque
 from collections.abc import Iterator
 from dataclasses import dataclass
-from typing import Any, Final
+from typing import Any, Final, NamedTuple
 
 import numpy as np
 from numpy.typing import NDArray
@@ -34,16 +34,26 @@ from hearsay.histories.columns.columns import Int32s, Int64s
 from hearsay.histories.op import FOREVER
 
 BLOCK_BYTES: Final = 2**28
-"""The visibility matrix (who must see whose writes) is computed in parts of this many bytes."""
+"""The matrix of who must see whose writes is computed in parts of this many bytes; a guess."""
+
+_REACH_WORK_PER_EDGE: Final = 4
+_CLOCK_ELEMENTS_PER_WORK: Final = 2
+_ATOMIC_WORK_PER_READ: Final = 8
+"""These three estimate the work of the JIT functions, for ``sized``; they are guesses."""
 
 Pairs = tuple[Int32s, Int32s]
 """Pairs of transactions, as two arrays."""
-MatrixBlock = NDArray[Any]
-"""A slice ``matrix[:, i:j]`` of the matrix that says which transactions must see whose writes.
 
-The whole matrix may not fit into memory. It has a row per transaction. Its columns are transactions
-in ``ReachabilityMatrix`` (packed as one bit each), and clients in ``VectorClocks``.
-"""
+
+class Block(NamedTuple):
+    """Some columns of the matrix that says which transactions must see whose writes.
+
+    The whole matrix may not fit into memory. It has a row per transaction. Its columns are
+    transactions in ``ReachabilityMatrix`` (packed as one bit each), and chains in ``VectorClocks``.
+    """
+
+    first_column: int
+    matrix: NDArray[Any]
 
 
 @dataclass(frozen=True, slots=True)
@@ -71,37 +81,41 @@ def chains_of(inferred: Inferred) -> SessionChains:
     whose last transaction has ended, which keeps vector clocks short.
     """
     columns = inferred.columns
-    _, first, process = np.unique(columns.process, return_index=True, return_inverse=True)
-    last = np.empty_like(first)
-    last[process] = np.arange(len(process))
-    began = columns.invoked[first].tolist()
-    ended = np.where(columns.completed == FOREVER, columns.invoked, columns.completed)[last]
+    _, first_row, process_of_row = np.unique(
+        columns.process, return_index=True, return_inverse=True
+    )
+    last_row = np.empty_like(first_row)
+    # Of several assignments to one element, the last one stays.
+    last_row[process_of_row] = np.arange(len(process_of_row))
+    process_began = columns.invoked[first_row].tolist()
+    process_ended = np.where(columns.completed == FOREVER, columns.invoked, columns.completed)[
+        last_row
+    ]
 
     # Go through the processes as they begin, and give each a chain that is free by then.
-    by_end = deque(np.lexsort((last, ended)).tolist())
-    chain_of = [-1] * len(first)
+    by_end = deque(np.lexsort((last_row, process_ended)).tolist())
+    chain_of = [-1] * len(first_row)
     free: list[int] = []
     count = 0
-    for new in np.argsort(first).tolist():
-        while by_end and ended[by_end[0]] < began[new]:
+    for new in np.argsort(first_row).tolist():
+        while by_end and process_ended[by_end[0]] < process_began[new]:
             free.append(chain_of[by_end.popleft()])
         if not free:
             free.append(count)
             count += 1
         chain_of[new] = free.pop()
 
-    chain = np.append(np.array(chain_of)[process], count).astype(np.int32)
+    chain = np.append(np.array(chain_of)[process_of_row], count).astype(np.int32)
     by_chain = stable_argsort(chain).astype(np.int32)
     same = np.diff(chain[by_chain]) == 0
     links = by_chain[:-1][same], by_chain[1:][same]
-    return SessionChains(count, chain, links, are_processes=count == len(first))
+    return SessionChains(count, chain, links, are_processes=count == len(first_row))
 
 
 class ReachabilityMatrix:
     """The causal order of transactions, as a matrix with one bit for each pair.
 
-    The bit in row t and column u is set if u must see t's writes ("u knew of t"). The matrix is
-    computed in blocks of columns; the methods call the index of a block's first column ``first``.
+    The bit in row t and column u is set if u must see t's writes ("u knew of t").
 
     Args:
         accesses: The reads and writes of the transactions.
@@ -116,43 +130,37 @@ class ReachabilityMatrix:
         self._out = adjacency(accesses.txn_count, src, dst)
         self.topo_order = topological_order(self._out)
 
-    def blocks(self) -> Iterator[tuple[int, MatrixBlock]]:
-        """Yield the bit matrix of the causal order in blocks of columns that fit into memory.
-
-        Each item is (index of the block's first column, block). The bit in row t and column u is
-        set if transaction t causally precedes transaction u.
-        """
+    def blocks(self) -> Iterator[Block]:
+        """Yield the bit matrix of the causal order in blocks that fit into memory."""
         assert self.topo_order is not None
         txns = self._accesses.txn_count
         width = min((txns + 63) // 64, 1 + BLOCK_BYTES // txns // 8)
-        work = 4 * len(self._out.dst)
+        work = _REACH_WORK_PER_EDGE * len(self._out.dst)
         for first in range(0, txns, 64 * width):
-            yield first, sized(reachability, work)(self._out, self.topo_order, first, width)
+            yield Block(first, sized(reachability, work)(self._out, self.topo_order, first, width))
 
-    def overwrite_pairs(self, first: int, reach: MatrixBlock) -> Pairs:
+    def overwrite_pairs(self, block: Block) -> Pairs:
         """Return pairs (A, B) of transactions where B must have overwritten A's write to a key.
 
         That follows if someone read B's value although A was in the reader's causal past. One call
-        covers only a range of readers: ``reach`` has the causal pasts of the transactions from
-        number ``first`` on. Call this for each ``(first, reach)`` in ``self.blocks()``.
+        covers only the readers that have a column in ``block``.
         """
         accesses = self._accesses
-        # The count 0 is only a minimum: every key has a write, that of its initial state.
-        key_offset = offsets(accesses.key, 0)
+        key_offset = _key_offsets(accesses)
         work = int(np.diff(key_offset)[accesses.key[accesses.read]].sum())
-        return _pairs(sized(overwritten_by_bits, work)(accesses, key_offset, first, reach))
+        find = sized(overwritten_by_bits, work)
+        return _pairs(find(accesses, key_offset, block.first_column, block.matrix))
 
     @staticmethod
-    def any_precedes(one: Int32s, other: Int32s, first: int, reach: MatrixBlock) -> bool:
+    def any_precedes(one: Int32s, other: Int32s, block: Block) -> bool:
         """Return whether transaction ``one[i]`` causally precedes ``other[i]`` for at least one i.
 
-        ``reach`` has the causal pasts of a range of transactions, which begins at number ``first``;
-        ``self.blocks()`` yields both. A pair is skipped if ``other[i]`` is outside that range.
+        A pair is skipped if ``other[i]`` has no column in ``block``.
         """
-        position = other - first
-        within = (position >= 0) & (position < 64 * reach.shape[1])
+        position = other - block.first_column
+        within = (position >= 0) & (position < 64 * block.matrix.shape[1])
         # Column c is bit ``c % 64`` of the word ``c // 64``.
-        bits = reach[one[within], position[within] >> 6] & BIT[position[within] & 63]
+        bits = block.matrix[one[within], position[within] >> 6] & BIT[position[within] & 63]
         return bool(bits.any())
 
 
@@ -167,12 +175,12 @@ class VectorClocks:
     def __init__(self, accesses: Accesses, chains: SessionChains, src: Int32s, dst: Int32s) -> None:
         self._accesses = accesses
         self._chains = chains
-        self._work = len(src) * chains.count // 2
+        self._work = len(src) * chains.count // _CLOCK_ELEMENTS_PER_WORK
         self._out = adjacency(accesses.txn_count, src, dst)
         self.topo_order = topological_order(self._out)
 
-    def blocks(self) -> Iterator[tuple[int, MatrixBlock]]:
-        """Yield the vector clocks in blocks of columns, as (index of first column, block)."""
+    def blocks(self) -> Iterator[Block]:
+        """Yield the vector clocks in blocks that fit into memory."""
         assert self.topo_order is not None
         accesses, chains = self._accesses, self._chains
         width = min(chains.count, 1 + BLOCK_BYTES // accesses.txn_count // 4)
@@ -180,33 +188,30 @@ class VectorClocks:
             clock = sized(vector_clocks, self._work)(
                 self._out, self.topo_order, chains.chain - first, min(width, chains.count - first)
             )
-            yield first, clock
+            yield Block(first, clock)
 
-    def overwrite_pairs(self, first: int, clock: MatrixBlock) -> Pairs:
+    def overwrite_pairs(self, block: Block) -> Pairs:
         """Return pairs (A, B) of transactions where B must have overwritten A's write to a key.
 
-        That follows if someone read B's value although A was in the reader's causal past. ``clock``
-        has the vector clocks, cut down to a range of clients that begins at number ``first``. A
-        pair is found only if one of those clients ran A, so call this for each of
-        ``self.blocks()``.
+        That follows if someone read B's value although A was in the reader's causal past. One call
+        covers only each A whose chain has a column in ``block``.
         """
         accesses, chains = self._accesses, self._chains
         # Two stable sorts rank the writers by key, then by chain, and then by number.
         by_chain = stable_argsort(chains.chain[accesses.writer])
-        ranked = accesses.writer[by_chain[stable_argsort(accesses.key[by_chain])]]
-        key_offset, chain = offsets(accesses.key, 0), chains.chain[ranked] - first
+        sorted_writers = accesses.writer[by_chain[stable_argsort(accesses.key[by_chain])]]
+        column = chains.chain[sorted_writers] - block.first_column
         find = sized(overwritten_by_clock, self._work)
-        return _pairs(find(accesses, key_offset, ranked, chain, clock))
+        return _pairs(find(accesses, _key_offsets(accesses), sorted_writers, column, block.matrix))
 
-    def any_precedes(self, one: Int32s, other: Int32s, first: int, clock: MatrixBlock) -> bool:
+    def any_precedes(self, one: Int32s, other: Int32s, block: Block) -> bool:
         """Return whether transaction ``one[i]`` causally precedes ``other[i]`` for at least one i.
 
-        Only one part of the vector clocks is consulted: ``first`` and ``clock``, as yielded by
-        ``self.blocks()``. Pairs that this part does not cover are ignored.
+        A pair is skipped if the chain of ``one[i]`` has no column in ``block``.
         """
-        chain = self._chains.chain[one] - first
-        within = (chain >= 0) & (chain < clock.shape[1])
-        known = clock[other[within], chain[within]]
+        column = self._chains.chain[one] - block.first_column
+        within = (column >= 0) & (column < block.matrix.shape[1])
+        known = block.matrix[other[within], column[within]]
         return bool((known >= one[within]).any())
 
 
@@ -222,11 +227,19 @@ def read_atomic_overwrites(accesses: Accesses, process: Int64s | None) -> Iterat
             writes of the earlier transactions of its process.
     """
     key, read = accesses.key, accesses.read
-    find = sized(overwritten_atomically, 8 * len(read))
+    find = sized(overwritten_atomically, _ATOMIC_WORK_PER_READ * len(read))
     yield _pairs(find(accesses, accesses.writer[read], key[read], key[accesses.write]))
     if process is not None:
-        by_process, keys = stable_argsort(densify(process)), int(key.max(initial=-1)) + 1
-        yield _pairs(sized(overwritten_in_session, len(read))(accesses, process, by_process, keys))
+        by_process = stable_argsort(densify(process))
+        key_count = int(key.max(initial=-1)) + 1
+        find_in_session = sized(overwritten_in_session, len(read))
+        yield _pairs(find_in_session(accesses, process, by_process, key_count))
+
+
+def _key_offsets(accesses: Accesses) -> Int64s:
+    """Return the first write of each key, and then the number of writes."""
+    # The count is only a minimum: every key has a write, that of its initial state.
+    return offsets(accesses.key, group_count=0)
 
 
 def _pairs(flat: Int32s) -> Pairs:

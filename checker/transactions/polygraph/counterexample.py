@@ -9,7 +9,7 @@ writes fit in neither order. For one in ``FORBIDDEN_ANOMALY``, such as cursor st
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Sequence
-from dataclasses import replace
+from dataclasses import dataclass, replace
 from functools import cache
 from typing import Final
 
@@ -17,14 +17,15 @@ import numpy as np
 
 from hearsay.checker.interface.base import Budget
 from hearsay.checker.transactions.anomalies import Finding, title_of
-from hearsay.checker.transactions.common_jit import RW, WR
+from hearsay.checker.transactions.common_jit import INITIAL_STATE, PROCESS, REALTIME, RW, WR
 from hearsay.checker.transactions.cycles.classes import CycleEdge
 from hearsay.checker.transactions.describer import TxnDescriber
 from hearsay.checker.transactions.inference.base import Inferred, writer_mask
 from hearsay.checker.transactions.inference.client_orders import with_client_orders
 from hearsay.checker.transactions.polygraph.cases import FORBIDDEN_ANOMALY, Case
 from hearsay.checker.transactions.polygraph.decide import ORDER_SPECS, OrderSolver, OrderSpec
-from hearsay.checker.transactions.polygraph.explain import ProofBuilder, StaleRead
+from hearsay.checker.transactions.polygraph.explain import Proof, ProofBuilder, StaleRead
+from hearsay.checker.transactions.polygraph.problem import OrderKind
 from hearsay.checker.transactions.polygraph.refuter import REFUTER_TXNS_MAX, TransactionRefuter
 from hearsay.checker.transactions.polygraph.shrink import minimal_subset, shrink_txns
 from hearsay.checker.transactions.polygraph.solve import Solution
@@ -33,27 +34,32 @@ from hearsay.histories.columns.txn_columns import OK, TxnColumns
 from hearsay.histories.text.formatting import join_names
 
 _PROOF_TXNS_MAX: Final = 200
-"""If the time sufficed only to shrink the evidence to more transactions, no proof is written."""
+"""If the time sufficed only to shrink the evidence to more transactions, no proof is written.
+
+The number is a guess.
+"""
 
 Infer = Callable[[TxnColumns], Inferred]
 
 _DESCRIPTIONS: Final = {
-    "atomic": "no order of writes lets every transaction see all or none of another's writes",
-    "causal": "no order of writes lets every transaction see all writes in its causal past",
-    "past": "a transaction read a value that was overwritten in its causal past",
-    "snapshot": "no order of transaction starts and commits explains all reads",
-    "serial": "no order of transactions explains all reads",
-}
-_ORDER_SUFFIXES: Final = {
-    "process": ", given the order within each process",
-    "realtime": ", given the real-time order",
+    OrderKind.ATOMIC: (
+        "no order of writes lets every transaction see all or none of another's writes"
+    ),
+    OrderKind.CAUSAL: "no order of writes lets every transaction see all writes in its causal past",
+    OrderKind.CAUSAL_PAST: "a transaction read a value that was overwritten in its causal past",
+    OrderKind.SNAPSHOT: "no order of transaction starts and commits explains all reads",
+    OrderKind.SERIAL: "no order of transactions explains all reads",
 }
 
 
 def describe_no_order(spec: OrderSpec) -> str:
     """Say in a sentence which kind of order does not exist."""
-    # The name of the anomaly ends in "-process" or "-realtime" if that order counts.
-    return _DESCRIPTIONS[spec.kind] + _ORDER_SUFFIXES.get(spec.anomaly.rpartition("-")[2], "")
+    description = _DESCRIPTIONS[spec.kind]
+    if REALTIME not in spec.ignored_edges:
+        return f"{description}, given the real-time order"
+    if PROCESS not in spec.ignored_edges:
+        return f"{description}, given the order within each process"
+    return description
 
 
 def explain_no_order(
@@ -75,53 +81,65 @@ def explain_no_order(
         budget: Limits the time spent on reducing the evidence to a few transactions.
         is_list_append: True if reads return lists.
     """
-
-    def part(rows: tuple[int, ...]) -> Inferred:
-        subset = np.array(rows, dtype=np.int64)
-        return infer(
-            subhistory(inferred.columns, inferred.writes, subset, is_list_append=is_list_append)
-        )
-
-    def solver_for(subset: Inferred) -> OrderSolver:
-        return OrderSolver(
-            subset, with_client_orders(subset), budget, is_list_append=is_list_append
-        )
-
-    @cache
-    def fails(rows: tuple[int, ...]) -> bool:
-        if not rows:
-            return False
-        orders = solver_for(part(rows))
-        answer = (
-            orders.case_search(model).answer()
-            if model in FORBIDDEN_ANOMALY
-            else orders.answer(model)
-        )
-        return answer is Solution.NO_ORDER
-
-    # Shrink the history to a few transactions that fail by themselves. The refuter is faster than
-    # the solver, but may find nothing.
-    txns = len(inferred.columns.index)
-    rows: tuple[int, ...] = ()
-    if model in ORDER_SPECS and not is_list_append and txns <= REFUTER_TXNS_MAX:
-        refuter = TransactionRefuter(inferred, ORDER_SPECS[model])
-        rows = shrink_txns(
-            refuter.failing_window(budget.deadline), txns, refuter.refutes, budget.deadline
-        )
-    rows = rows or minimal_subset(range(txns), fails, budget.deadline)
-    # Unanswered reads prove nothing, but are still there if the time did not suffice to shrink.
-    matters = writer_mask(inferred.columns) | (inferred.columns.outcome == OK)
-    rows = tuple(row for row in rows if matters[row])
+    parts = _Subhistories(model, inferred, infer, budget, is_list_append=is_list_append)
+    rows = parts.failing_rows()
 
     if model in FORBIDDEN_ANOMALY:
-        search = solver_for(part(rows)).case_search(model)
-        # The answer is known. This call fills ``search.cases``.
-        search.answer()
-        return _explain_by_cases(FORBIDDEN_ANOMALY[model], search.cases, rows, describer)
+        cases = parts.solver_for(rows).case_search(model).refuting_cases()
+        return _explain_by_cases(FORBIDDEN_ANOMALY[model], cases, rows, describer)
     spec = ORDER_SPECS[model]
     if len(rows) > _PROOF_TXNS_MAX:
         return Finding(kind=spec.anomaly, txns=rows, description=describe_no_order(spec))
-    return _explain_by_proof(spec, part(rows), rows, describer, is_list_append=is_list_append)
+    return _explain_by_proof(spec, parts.part(rows), rows, describer, is_list_append=is_list_append)
+
+
+@dataclass(frozen=True, slots=True)
+class _Subhistories:
+    """The parts of a history that violates ``model``; the fields are as in ``explain_no_order``."""
+
+    model: str
+    inferred: Inferred
+    infer: Infer
+    budget: Budget
+    is_list_append: bool
+
+    def part(self, rows: tuple[int, ...]) -> Inferred:
+        columns, writes = self.inferred.columns, self.inferred.writes
+        subset = np.array(rows, dtype=np.int64)
+        return self.infer(subhistory(columns, writes, subset, is_list_append=self.is_list_append))
+
+    def solver_for(self, rows: tuple[int, ...]) -> OrderSolver:
+        part = self.part(rows)
+        graph = with_client_orders(part)
+        return OrderSolver(part, graph, self.budget, is_list_append=self.is_list_append)
+
+    def failing_rows(self) -> tuple[int, ...]:
+        """Return a few transactions that violate the model by themselves."""
+        columns = self.inferred.columns
+        rows = self._rows_from_refuter()
+        if not rows:
+            all_rows = range(len(columns.index))
+            rows = minimal_subset(all_rows, cache(self._fails), self.budget.deadline)
+        # Unanswered reads prove nothing, but are still there if the time did not suffice to shrink.
+        matters = writer_mask(columns) | (columns.outcome == OK)
+        return tuple(row for row in rows if matters[row])
+
+    def _rows_from_refuter(self) -> tuple[int, ...] | None:
+        """Shrink with the refuter, which is faster than the solver, but may find nothing."""
+        txn_count = len(self.inferred.columns.index)
+        if self.model not in ORDER_SPECS or self.is_list_append or txn_count > REFUTER_TXNS_MAX:
+            return None
+        refuter = TransactionRefuter(self.inferred, ORDER_SPECS[self.model])
+        deadline = self.budget.deadline
+        return shrink_txns(refuter.failing_window(deadline), txn_count, refuter.refutes, deadline)
+
+    def _fails(self, rows: tuple[int, ...]) -> bool:
+        if not rows:
+            return False
+        orders = self.solver_for(rows)
+        if self.model in FORBIDDEN_ANOMALY:
+            return orders.case_search(self.model).answer() is Solution.NO_ORDER
+        return orders.answer(self.model) is Solution.NO_ORDER
 
 
 def _explain_by_proof(
@@ -136,16 +154,13 @@ def _explain_by_proof(
     shrunk_describer = TxnDescriber(shrunk, is_list_append=is_list_append)
     proof = ProofBuilder(
         shrunk, shrunk_describer, spec.kind, spec.ignored_edges, is_list_append=is_list_append
-    )
-    # ``lines`` also sets ``proof.stale``, ``proof.keys`` and ``proof.alternatives``.
-    lines = proof.lines() or tuple(
-        f"T{reader + 1} is a final read, so {shrunk_describer.value(version)} was written last to"
-        f" {shrunk_describer.key(int(shrunk.columns.version_key[version]))}"
-        for version, reader in shrunk.final_reader.items()
-    )
+    ).prove()
+    if proof is None:
+        # Deduction found no proof, so at least state what was assumed about final reads.
+        proof = Proof(lines=_final_read_lines(shrunk, shrunk_describer))
 
     description, headline = describe_no_order(spec), ""
-    if spec.kind == "past" and proof.stale is not None:
+    if spec.kind is OrderKind.CAUSAL_PAST and proof.stale is not None:
         reader = proof.stale.reader
         what = _describe_stale_read(proof.stale, shrunk_describer, is_list_append=is_list_append)
         description = f"T{reader + 1} {what}"
@@ -156,9 +171,17 @@ def _explain_by_proof(
         txns=rows,
         description=description,
         headline=headline,
-        details=(*describer.legend(rows, proof.keys or None), *lines),
+        details=(*describer.legend(rows, proof.keys or None), *proof.lines),
         alternatives=_with_original_rows(proof.alternatives, rows),
         given="that the final reads must see every write" if shrunk.final_reader else "",
+    )
+
+
+def _final_read_lines(inferred: Inferred, describer: TxnDescriber) -> tuple[str, ...]:
+    return tuple(
+        f"T{reader + 1} is a final read, so {describer.value(version)} was written last to"
+        f" {describer.key(int(inferred.columns.version_key[version]))}"
+        for version, reader in inferred.final_reader.items()
     )
 
 
@@ -166,7 +189,8 @@ def _describe_stale_read(stale: StaleRead, describer: TxnDescriber, *, is_list_a
     key, newer = describer.key(stale.key), describer.value(stale.later)
     if is_list_append:
         return f"read {key} without {newer}, although that append causally precedes the read"
-    seen = describer.value(stale.seen) if stale.seen >= 0 else describer.describe_initial(stale.key)
+    is_initial = stale.seen == INITIAL_STATE
+    seen = describer.describe_initial(stale.key) if is_initial else describer.value(stale.seen)
     return f"read {key} -> {seen}, although a later write of {newer} causally precedes the read"
 
 
@@ -175,17 +199,17 @@ def _explain_by_cases(
 ) -> Finding:
     """Describe an anomaly that arises in each of the ``cases``, which number ``rows`` from 0."""
 
-    def phrase(step: CycleEdge) -> str:
-        one = f"T{step.src + 1}"
-        other = f"T{step.dst + 1}"
-        key = describer.key(step.key)
-        if step.kind == RW:
+    def phrase(edge: CycleEdge) -> str:
+        one = f"T{edge.src + 1}"
+        other = f"T{edge.dst + 1}"
+        key = describer.key(edge.key)
+        if edge.kind == RW:
             return f"{one} missed what {other} wrote to {key}"
-        return f"{other} {'read' if step.kind == WR else 'came after'} what {one} wrote to {key}"
+        return f"{other} {'read' if edge.kind == WR else 'came after'} what {one} wrote to {key}"
 
     def line(case: Case) -> str:
         order = [f"T{first + 1} wrote before T{second + 1}" for first, second in case.assumptions]
-        cycle = join_names([phrase(step) for step in case.cycle])
+        cycle = join_names([phrase(edge) for edge in case.cycle])
         return f"If {join_names(order)}: {cycle}" if order else cycle
 
     return Finding(
@@ -202,6 +226,6 @@ def _with_original_rows(
 ) -> tuple[tuple[CycleEdge, ...], ...]:
     """Renumber the transactions of cycles that were found in the part ``rows`` of a history."""
     return tuple(
-        tuple(replace(step, src=rows[step.src], dst=rows[step.dst]) for step in cycle)
+        tuple(replace(edge, src=rows[edge.src], dst=rows[edge.dst]) for edge in cycle)
         for cycle in cycles
     )

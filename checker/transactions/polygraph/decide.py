@@ -13,18 +13,22 @@ from typing import Final
 
 from hearsay.checker.interface.base import Budget
 from hearsay.checker.transactions.common_jit import PROCESS, REALTIME, RW
-from hearsay.checker.transactions.consistency_models import UNTESTED, implied_by
+from hearsay.checker.transactions.consistency_models import IMPLIES, UNTESTED, implied_by
 from hearsay.checker.transactions.cycles.graph import Graph
 from hearsay.checker.transactions.inference.base import Inferred, distinct
 from hearsay.checker.transactions.polygraph.cases import FORBIDDEN_ANOMALY, CaseSearch
 from hearsay.checker.transactions.polygraph.problem import (
     Accesses,
+    OrderKind,
     accesses_of,
     are_writes_ordered,
     polygraph_of,
 )
 from hearsay.checker.transactions.polygraph.solve import Solution, solve
-from hearsay.checker.transactions.polygraph.visibility import check_visibility
+from hearsay.checker.transactions.polygraph.visibility import (
+    check_causal,
+    check_read_atomic,
+)
 
 
 @dataclass(frozen=True, slots=True)
@@ -32,16 +36,12 @@ class OrderSpec:
     """The kind of order that a consistency model demands.
 
     Attributes:
-        kind: The kind of order, one of five. "serial": transactions run one after another.
-            "snapshot": each reads at one moment and writes at another. "atomic": each sees all
-            writes of the transactions that it read from. "causal": each sees all writes in its
-            causal past, and all agree on one order of writes. "past": each sees its causal past,
-            but processes may order concurrent writes differently.
+        kind: What the order must provide.
         ignored_edges: The kinds of edges (``PROCESS``, ``REALTIME``) that the order may ignore.
         anomaly: The anomaly that is reported if there is no such order, a key of ``RULES_OUT``.
     """
 
-    kind: str
+    kind: OrderKind
     ignored_edges: tuple[int, ...]
     anomaly: str
 
@@ -50,19 +50,25 @@ _NO_REALTIME: Final = (REALTIME,)
 _NO_CLIENT_ORDER: Final = (PROCESS, REALTIME)
 
 ORDER_SPECS: Final[Mapping[str, OrderSpec]] = {
-    "read-atomic": OrderSpec("atomic", _NO_CLIENT_ORDER, "no-atomic-order"),
-    "causal-cerone": OrderSpec("causal", _NO_CLIENT_ORDER, "no-causal-order"),
-    "causal": OrderSpec("past", _NO_REALTIME, "missed-past-process"),
-    "strong-session-read-atomic": OrderSpec("atomic", _NO_REALTIME, "no-atomic-order-process"),
-    "strong-session-causal-cerone": OrderSpec("causal", _NO_REALTIME, "no-causal-order-process"),
-    "snapshot-isolation": OrderSpec("snapshot", _NO_CLIENT_ORDER, "no-snapshot-order"),
-    "strong-session-snapshot-isolation": OrderSpec(
-        "snapshot", _NO_REALTIME, "no-snapshot-order-process"
+    "read-atomic": OrderSpec(OrderKind.ATOMIC, _NO_CLIENT_ORDER, "no-atomic-order"),
+    "causal-cerone": OrderSpec(OrderKind.CAUSAL, _NO_CLIENT_ORDER, "no-causal-order"),
+    "causal": OrderSpec(OrderKind.CAUSAL_PAST, _NO_REALTIME, "missed-past-process"),
+    "strong-session-read-atomic": OrderSpec(
+        OrderKind.ATOMIC, _NO_REALTIME, "no-atomic-order-process"
     ),
-    "strong-snapshot-isolation": OrderSpec("snapshot", (), "no-snapshot-order-realtime"),
-    "serializable": OrderSpec("serial", _NO_CLIENT_ORDER, "no-serial-order"),
-    "strong-session-serializable": OrderSpec("serial", _NO_REALTIME, "no-serial-order-process"),
-    "strict-serializable": OrderSpec("serial", (), "no-serial-order-realtime"),
+    "strong-session-causal-cerone": OrderSpec(
+        OrderKind.CAUSAL, _NO_REALTIME, "no-causal-order-process"
+    ),
+    "snapshot-isolation": OrderSpec(OrderKind.SNAPSHOT, _NO_CLIENT_ORDER, "no-snapshot-order"),
+    "strong-session-snapshot-isolation": OrderSpec(
+        OrderKind.SNAPSHOT, _NO_REALTIME, "no-snapshot-order-process"
+    ),
+    "strong-snapshot-isolation": OrderSpec(OrderKind.SNAPSHOT, (), "no-snapshot-order-realtime"),
+    "serializable": OrderSpec(OrderKind.SERIAL, _NO_CLIENT_ORDER, "no-serial-order"),
+    "strong-session-serializable": OrderSpec(
+        OrderKind.SERIAL, _NO_REALTIME, "no-serial-order-process"
+    ),
+    "strict-serializable": OrderSpec(OrderKind.SERIAL, (), "no-serial-order-realtime"),
 }
 """Maps each consistency model, from weakest to strongest, to the kind of order it requires."""
 
@@ -85,18 +91,20 @@ They differ from it only in what they say about predicates, about times that no 
 about the reads within one transaction.
 """
 
-_NOT_CYCLE_BASED: Final = frozenset({"monotonic-view", "monotonic-snapshot-read", "pram"})
+_NEVER_DECIDED_BY_CYCLES: Final = frozenset({"monotonic-view", "monotonic-snapshot-read", "pram"})
 """Consistency models that cannot be proven merely by the absence of forbidden cycles."""
 
-_CYCLE_BASED: Final = frozenset(
-    f"{strong}read-{what}committed"
-    for strong in ("", "strong-session-", "strong-")
-    for what in ("", "un")
-)
+_ALWAYS_DECIDED_BY_CYCLES: Final = implied_by("strong-read-committed")
 """The variants of read committed and read uncommitted, which need no search for an order.
 
 If the check for dependency cycles finds no violation of such a model, the model holds.
 """
+
+_DECIDED_BY_CYCLES_FOR_LISTS: Final = _SESSION_MODELS | {"monotonic-atomic-view", "prefix"}
+"""Under these models, appends that nobody saw can follow the order that is known."""
+
+_HAVE_ANOMALIES_WITHOUT_CYCLES: Final = _SESSION_MODELS | {"monotonic-atomic-view", "update-atomic"}
+"""No class of cycles covers all that these models forbid."""
 
 ANOMALIES: Final[Mapping[str, str]] = {
     **{model: spec.anomaly for model, spec in ORDER_SPECS.items()},
@@ -163,6 +171,10 @@ class OrderSolver:
         unseen = self._accesses.key[~self._accesses.has_position]
         return len(distinct(unseen)) == len(unseen)
 
+    def give_up_open_models(self) -> None:
+        """Answer ``TIME_LIMIT`` from now on for every model that has no answer yet."""
+        self.answers = dict.fromkeys(IMPLIES, Solution.TIME_LIMIT) | self.answers
+
     def answer(self, model: str, *, tries_cases: bool = True) -> Solution:
         """Return whether the transactions can be ordered as ``model`` demands.
 
@@ -176,19 +188,21 @@ class OrderSolver:
 
         equivalent = EQUIVALENT_MODEL.get(model, model)
         if equivalent in ORDER_SPECS:
-            own = self._decide_cached(equivalent)
-            if own is Solution.MEMORY_LIMIT:
-                return self._implied_answer(equivalent, ORDER_SPECS) or own
-            return own
-        if equivalent in _CYCLE_BASED or self._cycles_decide_model(equivalent):
+            searched = self._answer_for_spec(equivalent)
+            if searched is not Solution.MEMORY_LIMIT:
+                return searched
+            implied = self._implied_answer(equivalent, ORDER_SPECS)
+            return Solution.MEMORY_LIMIT if implied is None else implied
+        if equivalent in _ALWAYS_DECIDED_BY_CYCLES or self._cycles_decide_model(equivalent):
             return Solution.ORDER
         return self._indirect_answer(model, equivalent, tries_cases=tries_cases)
 
     def _indirect_answer(self, model: str, equivalent: str, *, tries_cases: bool) -> Solution:
         """Decide a model that has no ``OrderSpec``: by other models, or else by trying cases."""
-        # For lists, the check for cycles has decided serializability, so that costs nothing.
-        free = ["serializable"] if self._is_list_append else []
-        if (implied := self._implied_answer(model, [*free, *ORDER_SPECS])) is not None:
+        cheapest_first = list(ORDER_SPECS)
+        if self._is_list_append:
+            cheapest_first.insert(0, "serializable")  # The check for cycles has decided that.
+        if (implied := self._implied_answer(model, cheapest_first)) is not None:
             return implied
 
         if tries_cases and equivalent in FORBIDDEN_ANOMALY:
@@ -213,7 +227,7 @@ class OrderSolver:
     def _implied_answer(self, model: str, others: Iterable[str]) -> Solution | None:
         """Return the answer that follows from a stronger or weaker one of ``others``, if any."""
         for other in others:
-            decide = self._decide_cached if other in ORDER_SPECS else self.answer
+            decide = self._answer_for_spec if other in ORDER_SPECS else self.answer
             if model in implied_by(other) and decide(other) is Solution.ORDER:
                 return Solution.ORDER
             if other in implied_by(model) and decide(other) is Solution.NO_ORDER:
@@ -231,39 +245,52 @@ class OrderSolver:
             and bool(self._inferred.unordered.any())
         )
 
-    def _decide_cached(self, model: str) -> Solution:
+    def _answer_for_spec(self, model: str) -> Solution:
         """Decide a model of ``ORDER_SPECS``, unless an earlier answer implies the result."""
         if self._is_unsupported(model):
             return Solution.UNKNOWN
+        if (known := self._known_answer(model)) is not None:
+            return known
+        answer = self.answers[model] = self._decide(ORDER_SPECS[model])
+        return answer
+
+    def _known_answer(self, model: str) -> Solution | None:
+        """Return the answer that the earlier answers imply, if any."""
         for other, known in self.answers.items():
             if known is Solution.ORDER and model in implied_by(other):
                 return known
             if known is Solution.NO_ORDER and other in implied_by(model):
                 return known
-        answer = self.answers[model] = self._decide(ORDER_SPECS[model])
-        return answer
+        return None
 
     def _decide(self, spec: OrderSpec) -> Solution:
         if self._is_list_append and self._cycles_decide_spec(spec):
             return Solution.ORDER
-        is_visibility_model = spec.kind not in ("serial", "snapshot")
+
+        ignored_edges = spec.ignored_edges
+        if not spec.kind.is_total:
+            ignored_edges += (RW,)  # These models allow cycles with rw edges.
         polygraph = polygraph_of(
             self._inferred,
             self._graph,
             self._accesses,
-            ignored_edges=(*spec.ignored_edges, RW) if is_visibility_model else spec.ignored_edges,
-            is_snapshot=spec.kind == "snapshot",
+            ignored_edges=ignored_edges,
+            is_snapshot=spec.kind is OrderKind.SNAPSHOT,
         )
-        if not is_visibility_model:
+        if spec.kind.is_total:
             return solve(polygraph, self.budget)
-        return check_visibility(
+
+        sessions = PROCESS not in spec.ignored_edges
+        if spec.kind is OrderKind.ATOMIC:
+            return check_read_atomic(polygraph, sessions=sessions)
+        return check_causal(
             polygraph,
             self._graph,
             self._inferred,
             self.budget,
-            causal=spec.kind != "atomic",
-            sessions=PROCESS not in spec.ignored_edges,
-            converges=self._is_list_append or spec.kind != "past",
+            sessions=sessions,
+            # The reads of a list show one order of its writes anyway.
+            converges=self._is_list_append or spec.kind is OrderKind.CAUSAL,
             is_list_append=self._is_list_append,
         )
 
@@ -275,19 +302,19 @@ class OrderSolver:
         other models, it is true if they ignore the order in which each process ran its
         transactions.
         """
-        if spec.kind == "snapshot":
+        if spec.kind is OrderKind.SNAPSHOT:
             return self._are_writes_ordered
-        return spec.kind == "serial" or PROCESS in spec.ignored_edges
+        return spec.kind is OrderKind.SERIAL or PROCESS in spec.ignored_edges
 
     def _cycles_decide_model(self, model: str) -> bool:
         """Return whether the absence of forbidden cycles proves that this history meets ``model``.
 
         Call this only for models that have no entry in ``ORDER_SPECS``.
         """
-        if model in UNTESTED | _NOT_CYCLE_BASED:
+        if model in UNTESTED | _NEVER_DECIDED_BY_CYCLES:
             return False
-        if self._is_list_append and model in _SESSION_MODELS | {"monotonic-atomic-view", "prefix"}:
-            return True  # For these, appends that nobody saw can follow the order that is known.
-        # No class of cycles covers all that these models forbid.
-        is_missed = model in _SESSION_MODELS | {"monotonic-atomic-view", "update-atomic"}
-        return not is_missed and self._are_writes_ordered
+        if self._is_list_append and model in _DECIDED_BY_CYCLES_FOR_LISTS:
+            return True
+        if model in _HAVE_ANOMALIES_WITHOUT_CYCLES:
+            return False
+        return self._are_writes_ordered

@@ -4,7 +4,7 @@ If "A before B" would close a cycle, B comes before A. The edges of that order m
 which decide more pairs.
 
 A *polygraph* is a graph of what is known to precede what, together with the writes whose order is
-still open. Its first ``event_count`` nodes are *moments*: the starts and commits of transactions.
+still open. Its first ``moment_count`` nodes are *moments*: the starts and commits of transactions.
 """
 
 from __future__ import annotations
@@ -26,9 +26,9 @@ from hearsay.checker.transactions.polygraph.problem import Accesses, Polygraph
 from hearsay.histories.columns.columns import Int32s, Int64s
 
 _PAIR_BYTES: Final = 40
-"""The bytes of memory that deduction needs for each pair of writes to one key."""
-_ROUNDS: Final = 10
-"""Deduction goes over the graph and the pairs of writes roughly this often."""
+"""The bytes of memory that deduction needs for each pair of writes to one key; a guess."""
+_WORK_PER_PAIR_OR_EDGE: Final = 80
+"""The work of deduction, for ``sized``.  It is a guess: about 10 rounds, of 8 steps for each."""
 _TIME_SCALE: Final = 2**30
 """Estimated times are whole numbers up to this one."""
 
@@ -38,7 +38,7 @@ def bytes_to_deduce(polygraph: Polygraph) -> int:
     accesses = polygraph.accesses
     writes = np.bincount(accesses.key[~accesses.has_position])
     pairs = int(np.sum(writes * (writes - 1))) // 2
-    return pairs * _PAIR_BYTES + polygraph.node_count * polygraph.event_count // 8
+    return pairs * _PAIR_BYTES + polygraph.node_count * polygraph.moment_count // 8
 
 
 def deduce(polygraph: Polygraph, deadline: Deadline) -> Polygraph | None:
@@ -55,20 +55,27 @@ def deduce(polygraph: Polygraph, deadline: Deadline) -> Polygraph | None:
     Cost: O(n^2) bits of memory for n transactions.
     """
     paths = _Reachability(polygraph)
-    # Each call of ``prune`` adds edges, which may decide further pairs.
-    while paths.prune() and not paths.is_contradictory and not deadline():
+    # Each round adds edges, which may decide further pairs.
+    while paths.order_forced_pairs() and not paths.is_contradictory and not deadline():
         pass
     if paths.is_contradictory:
         return None
-    src, dst = paths.src, paths.dst
 
-    # The edges of process order are only a guess, so they serve for the estimate alone.
+    deduced = replace(polygraph, src=paths.src, dst=paths.dst)
+    _add_guessed_edges(paths, polygraph, deadline)  # They serve for the estimate alone.
+    return replace(deduced, priority=paths.estimate_times())
+
+
+def _add_guessed_edges(paths: _Reachability, polygraph: Polygraph, deadline: Deadline) -> None:
+    """Add the order within each process to ``paths``, and all that follows from it.
+
+    Contradictions no longer matter: an edge that would close a cycle is left out.
+    """
     by_process = np.argsort(polygraph.process, kind="stable")
     same = np.diff(polygraph.process[by_process]) == 0
     paths.add(polygraph.commit[by_process[:-1][same]], polygraph.begin[by_process[1:][same]])
-    while not deadline() and paths.prune():
+    while not deadline() and paths.order_forced_pairs():
         pass
-    return replace(polygraph, src=src, dst=dst, priority=paths.estimate_times())
 
 
 class _Reachability:
@@ -82,7 +89,7 @@ class _Reachability:
     def __init__(self, polygraph: Polygraph) -> None:
         self._polygraph = polygraph
         self._pairs = _unordered_write_pairs(polygraph.accesses)
-        self._work = _ROUNDS * 8 * (len(self._pairs) + len(polygraph.src))
+        self._work = _WORK_PER_PAIR_OR_EDGE * (len(self._pairs) + len(polygraph.src))
         self._reach: BitMatrix = np.empty((0, 0), dtype=np.uint64)
         self.src = polygraph.src[:0]
         self.dst = polygraph.dst[:0]
@@ -103,11 +110,11 @@ class _Reachability:
             return
         self.src, self.dst = all_src, all_dst
         del self._reach  # Two matrices may not fit into memory.
-        width = (self._polygraph.event_count + 63) // 64
+        width = (self._polygraph.moment_count + 63) // 64
         self._reach = sized(reachability, self._work)(out, sequence, 0, width)
 
-    def prune(self) -> bool:
-        """Order each pair of writes that has only one possible order; return whether any did."""
+    def order_forced_pairs(self) -> bool:
+        """Order each pair of writes that fits in only one order; return whether that gave edges."""
         graph = self._polygraph
         self._pairs, edges, is_contradictory = sized(prune, self._work)(
             self._pairs, graph.accesses, graph.begin, graph.commit, self._reach
@@ -123,14 +130,14 @@ class _Reachability:
 
         If 30 moments must come before a node and 10 after it, its time is about 3/4 of the scale.
         """
-        events = self._polygraph.event_count
-        before, after = np.ones((2, events), dtype=np.int64)
-        for u in range(events):
-            reached = np.unpackbits(self._reach[u].view(np.uint8), count=events, bitorder="little")
+        moments = self._polygraph.moment_count
+        before, after = np.ones((2, moments), dtype=np.int64)
+        for u in range(moments):
+            reached = np.unpackbits(self._reach[u].view(np.uint8), count=moments, bitorder="little")
             before += reached
             after[u] += np.count_nonzero(reached)
         times = np.zeros(self._polygraph.node_count, dtype=np.int64)
-        times[:events] = _TIME_SCALE * before // (before + after)
+        times[:moments] = _TIME_SCALE * before // (before + after)
         return times
 
 
@@ -139,14 +146,13 @@ def _unordered_write_pairs(accesses: Accesses) -> Int32s:
 
     If the writes 4, 5 and 6 share a key, the result is ``[[4, 5], [4, 6], [5, 6]]``.
     """
-    entries = np.flatnonzero(~accesses.has_position).astype(np.int32)
-    key = accesses.key[entries]
-    # For the example above, ``later`` is [2, 1, 0]: the number of writes after each on its key. So
-    # ``first`` is [0, 0, 1], the pairs of each write begin at [0, 2, 3], and ``second`` is [1, 2,
-    # 2].
-    position = np.arange(len(entries))
-    later = np.searchsorted(key, key, side="right") - position - 1
-    first = np.repeat(position, later)
-    begins: Any = np.cumsum(later) - later
-    second = np.arange(len(first)) - np.repeat(begins, later) + first + 1
-    return np.stack([entries[first], entries[second]], axis=1)
+    writes = np.flatnonzero(~accesses.has_position).astype(np.int32)
+    key = accesses.key[writes]
+    # Each write is paired with the later ones of its key.  The comments follow the example.
+    position = np.arange(len(writes))
+    partner_count = np.searchsorted(key, key, side="right") - position - 1  # [2, 1, 0]
+    first = np.repeat(position, partner_count)  # [0, 0, 1]
+    pairs_before: Any = np.cumsum(partner_count) - partner_count  # [0, 2, 3]
+    rank_among_partners = np.arange(len(first)) - np.repeat(pairs_before, partner_count)
+    second = first + 1 + rank_among_partners  # [1, 2, 2]
+    return np.stack([writes[first], writes[second]], axis=1)

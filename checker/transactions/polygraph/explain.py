@@ -10,37 +10,48 @@ later steps may use. But by the same reasoning about y, T1 precedes T2.
 from __future__ import annotations
 
 from collections import deque
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 from itertools import combinations
 from typing import Final, NamedTuple
 
 import numpy as np
 
-from hearsay.checker.transactions.common_jit import PROCESS, REALTIME, RW, WR, WW
+from hearsay.checker.transactions.common_jit import (
+    INITIAL_STATE,
+    NO_KEY,
+    PROCESS,
+    REALTIME,
+    RW,
+    WR,
+    WW,
+)
 from hearsay.checker.transactions.cycles.classes import CycleEdge
 from hearsay.checker.transactions.describer import TxnDescriber
 from hearsay.checker.transactions.inference.base import Inferred
-from hearsay.checker.transactions.polygraph.problem import external_reads
+from hearsay.checker.transactions.polygraph.problem import OrderKind, external_reads
 from hearsay.histories.columns.txn_columns import WRITE
 from hearsay.histories.text.formatting import join_names
 
-_TOTAL_ORDERS: Final = ("serial", "snapshot")
-"""The kinds of order, as ``OrderSpec.kind`` names them, that put all transactions on one timeline.
+_NO_WRITER: Final = -1
 
-They belong to serializability and snapshot isolation. Weaker models order at most the writes.
-"""
 
-TxnEvent = tuple[int, int]
-"""A pair (transaction, 0 for its start or 1 for its commit). The second number is always 0 if the
-model treats start and commit as one instant."""
+class _Moment(NamedTuple):
+    """The start or the commit of a transaction.  Without snapshots, the start stands for both."""
+
+    txn: int
+    is_commit: bool
 
 
 class _Write(NamedTuple):
-    """A version of a key and its writer; the initial state has version -1 and writer -1."""
+    """A version of a key and its writer; ``INITIAL_STATE`` has ``_NO_WRITER``."""
 
     key: int
     version: int
     writer: int
+
+    @property
+    def is_initial(self) -> bool:
+        return self.version == INITIAL_STATE
 
 
 class _Edge(NamedTuple):
@@ -52,13 +63,14 @@ class _Edge(NamedTuple):
             wr and process edges.
         premises: The earlier conclusions that this step needs, as indices in
             ``ProofBuilder._conclusions``.
+        dependency: The same edge between whole transactions, for the drawing of the cycle.
     """
 
-    dst: TxnEvent
+    dst: _Moment
     why: str
     implies_visibility: bool
     premises: frozenset[int] = frozenset()
-    step: CycleEdge | None = None
+    dependency: CycleEdge | None = None
 
 
 class _Refutation(NamedTuple):
@@ -70,16 +82,29 @@ class _Refutation(NamedTuple):
     Attributes:
         path: The edges of the path that have a reason to print (``_Edge.why``). It is empty if no
             path is needed: a read of a list shows B first, or B is the initial state.
-        reader: The reader of A at which the path ends, or -1 if it ends at A's writer.
+        reader: The reader of A at which the path ends, or ``None`` if it ends at A's writer.
         premises: The orders of other writes that were deduced earlier and that the path uses, as
             indices in ``ProofBuilder._conclusions``.
-        cycle: The steps of the cycle.
+        cycle: The edges of the cycle.
     """
 
     path: tuple[_Edge, ...] = ()
-    reader: int = -1
+    reader: int | None = None
     premises: frozenset[int] = frozenset()
     cycle: tuple[CycleEdge, ...] = ()
+
+    @property
+    def vividness(self) -> tuple[bool, bool]:
+        """Return a rank: a stale read makes the best ending of a proof, and then a path."""
+        return self.reader is not None, bool(self.path)
+
+
+class _Candidate(NamedTuple):
+    """A ``path`` that ``closing_edge`` would turn into a cycle; see ``_Refutation.reader``."""
+
+    reader: int | None
+    closing_edge: CycleEdge
+    path: tuple[_Edge, ...]
 
 
 class _Conclusion(NamedTuple):
@@ -99,14 +124,29 @@ class StaleRead(NamedTuple):
     later: int
 
 
+class Proof(NamedTuple):
+    """The proof that two writes A and B fit in neither order.
+
+    Attributes:
+        lines: The proof in words.
+        alternatives: The cycles that "A before B" and "B before A" would create.
+        keys: The keys that the proof mentions.
+        stale: The stale read with which the proof ends, if any.
+    """
+
+    lines: tuple[str, ...]
+    alternatives: tuple[tuple[CycleEdge, ...], ...] = ()
+    keys: frozenset[int] = frozenset()
+    stale: StaleRead | None = None
+
+
 class ProofBuilder:
     """Proves in words that a few transactions, called T1, T2, ..., cannot be ordered as demanded.
 
     Args:
         inferred: The history.
         describer: Describes its transactions.
-        order_kind: The kind of order that the consistency model demands, such as "serial"; see
-            ``OrderSpec``.
+        order_kind: The kind of order that the consistency model demands.
         ignored_edges: The kinds of edges (``PROCESS``, ``REALTIME``) that this order may ignore.
         is_list_append: True if reads return lists.
     """
@@ -115,7 +155,7 @@ class ProofBuilder:
         self,
         inferred: Inferred,
         describer: TxnDescriber,
-        order_kind: str,
+        order_kind: OrderKind,
         ignored_edges: tuple[int, ...],
         *,
         is_list_append: bool,
@@ -124,30 +164,14 @@ class ProofBuilder:
         self._describer = describer
         self._order_kind = order_kind
         self._is_list_append = is_list_append
-        self._commit = 1 if order_kind == "snapshot" else 0
-        """The second number of the ``TxnEvent`` of a commit."""
-        self._out_edges: dict[TxnEvent, list[_Edge]] = {}
+        self._out_edges: dict[_Moment, list[_Edge]] = {}
         self._conclusions: list[_Conclusion] = []
-        self.alternatives: tuple[tuple[CycleEdge, ...], ...] = ()
-        """The dependency cycles with which the proof ends; the method ``lines`` sets them.
-
-        The proof finds two writes A and B that fit in neither order: "A before B" would create one
-        cycle, and "B before A" another.
-        """
-        self.keys: frozenset[int] = frozenset()
-        """The keys that the proof of "no valid order" mentions; the method ``lines`` sets them."""
-        self.stale: StaleRead | None = None
-        """The stale read with which the proof ends, if any; the method ``lines`` sets it."""
         self._readers: dict[_Write, list[int]] = {}
         self._add_accesses()
         self._add_client_edges(ignored_edges)
 
-    def lines(self) -> tuple[str, ...]:
-        """Return the lines of a proof that no order exists.
-
-        Return () if deduction alone finds no contradiction, so that a proof would have to try
-        cases.
-        """
+    def prove(self) -> Proof | None:
+        """Return a proof that no order exists; ``None`` if it would have to try cases."""
         pairs = [pair for pair in combinations(self._readers, 2) if pair[0].key == pair[1].key]
 
         # Each pair that is ordered adds edges, which may decide further pairs.
@@ -158,7 +182,7 @@ class ProofBuilder:
                 a, b = pair
                 against_a_first, against_b_first = self._refute(a, b), self._refute(b, a)
                 if against_a_first is not None and against_b_first is not None:
-                    return tuple(self._proof_lines(pair, against_a_first, against_b_first))
+                    return self._proof_of(a, b, against_a_first, against_b_first)
                 if against_a_first is not None:
                     self._conclude(b, a, against_a_first)
                 elif against_b_first is not None:
@@ -167,7 +191,10 @@ class ProofBuilder:
                     continue
                 pairs.remove(pair)
                 progress = True
-        return ()
+        return None
+
+    def _commit_of(self, txn: int) -> _Moment:
+        return _Moment(txn, is_commit=self._order_kind is OrderKind.SNAPSHOT)
 
     def _add_accesses(self) -> None:
         columns, writes = self._inferred.columns, self._inferred.writes
@@ -184,8 +211,8 @@ class ProofBuilder:
         for m in external_reads(self._inferred):
             key = int(columns.key[m])
             version = self._describer.last_seen(int(m))
-            if version < 0:
-                entry.setdefault((key, version), _Write(key, version, -1))
+            if version == INITIAL_STATE:
+                entry.setdefault((key, version), _Write(key, version, _NO_WRITER))
             seen = entry.get((key, version))
             reader = int(writes.txn_of[m])
             if seen is not None and reader != seen.writer:
@@ -199,29 +226,35 @@ class ProofBuilder:
     def _add_wr_edge(self, writer: int, reader: int, key: int) -> None:
         reason = f"{_name(reader)} read {self._describer.key(key)} from {_name(writer)}"
         edge = _Edge(
-            (reader, 0), reason, implies_visibility=True, step=_step(writer, reader, WR, key)
+            _start_of(reader),
+            reason,
+            implies_visibility=True,
+            dependency=_dependency(writer, reader, WR, key),
         )
-        self._add((writer, self._commit), edge)
+        self._add(self._commit_of(writer), edge)
 
     def _add_client_edges(self, ignored_edges: tuple[int, ...]) -> None:
         columns = self._inferred.columns
-        # Under snapshot isolation, the start and the commit are two events, in that order.
-        if self._commit:
+        if self._order_kind is OrderKind.SNAPSHOT:
             for row in range(len(columns.index)):
-                self._add((row, 0), _Edge((row, 1), "", implies_visibility=False))
+                self._add(_start_of(row), _Edge(self._commit_of(row), "", implies_visibility=False))
         for one, other in combinations(range(len(columns.index)), 2):
             if PROCESS not in ignored_edges and columns.process[one] == columns.session[other]:
                 reason = f"{_describe_order(one, other)} in process {columns.process[one]}"
-                step = _step(one, other, PROCESS, -1)
-                edge = _Edge((other, 0), reason, implies_visibility=True, step=step)
-                self._add((one, self._commit), edge)
+                dependency = _dependency(one, other, PROCESS, NO_KEY)
+                edge = _Edge(
+                    _start_of(other), reason, implies_visibility=True, dependency=dependency
+                )
+                self._add(self._commit_of(one), edge)
             elif REALTIME not in ignored_edges and columns.completed[one] < columns.invoked[other]:
                 reason = f"{_name(one)} ended before {_name(other)} began"
-                step = _step(one, other, REALTIME, -1)
-                edge = _Edge((other, 0), reason, implies_visibility=False, step=step)
-                self._add((one, self._commit), edge)
+                dependency = _dependency(one, other, REALTIME, NO_KEY)
+                edge = _Edge(
+                    _start_of(other), reason, implies_visibility=False, dependency=dependency
+                )
+                self._add(self._commit_of(one), edge)
 
-    def _add(self, src: TxnEvent, edge: _Edge) -> None:
+    def _add(self, src: _Moment, edge: _Edge) -> None:
         self._out_edges.setdefault(src, []).append(edge)
 
     def _refute(self, first: _Write, second: _Write) -> _Refutation | None:
@@ -230,30 +263,31 @@ class ProofBuilder:
             return _Refutation()
 
         # The writer of ``second`` may have to precede the writer of ``first``, or a reader of it.
-        found = []  # Each item is (that reader or -1, the edge that closes the cycle, the path).
+        found = []
         path = self._shortest_path(
-            (second.writer, 0),
-            (first.writer, self._commit),
-            visibility_only=self._order_kind == "past",
+            _start_of(second.writer),
+            self._commit_of(first.writer),
+            visibility_only=self._order_kind is OrderKind.CAUSAL_PAST,
         )
         if path is not None:
-            found.append((-1, _step(first.writer, second.writer, WW, first.key), path))
+            ww_edge = _dependency(first.writer, second.writer, WW, first.key)
+            found.append(_Candidate(None, ww_edge, path))
         for reader in self._readers[first]:
             path = self._shortest_path(
-                (second.writer, self._commit), (reader, 0), visibility_only=True
+                self._commit_of(second.writer), _start_of(reader), visibility_only=True
             )
             if reader != second.writer and path is not None:
-                found.append((reader, _step(reader, second.writer, RW, first.key), path))
+                rw_edge = _dependency(reader, second.writer, RW, first.key)
+                found.append(_Candidate(reader, rw_edge, path))
         if not found:
             return None
 
-        # Take the candidate with the shortest path.
-        reader, closing, path = min(found, key=lambda candidate: len(candidate[2]))
+        best = min(found, key=lambda candidate: len(candidate.path))
         return _Refutation(
-            path=tuple(edge for edge in path if edge.why),
-            reader=reader,
-            premises=frozenset().union(*(edge.premises for edge in path)),
-            cycle=(closing, *(edge.step for edge in path if edge.step is not None)),
+            path=tuple(edge for edge in best.path if edge.why),
+            reader=best.reader,
+            premises=frozenset().union(*(edge.premises for edge in best.path)),
+            cycle=(best.closing_edge, *filter(None, (edge.dependency for edge in best.path))),
         )
 
     def _is_known_before(self, one: _Write, other: _Write) -> bool:
@@ -262,15 +296,15 @@ class ProofBuilder:
         The initial state precedes every other version, and a read of a list shows the order of its
         elements.
         """
-        if one.version < 0 or other.version < 0:
-            return one.version < 0
+        if one.is_initial or other.is_initial:
+            return one.is_initial
         one_at, other_at = self._inferred.position[[one.version, other.version]].tolist()
         if one_at < 0:
             return False
         return bool(other_at < 0 or one_at < other_at)  # An append that nobody saw comes last.
 
     def _shortest_path(
-        self, src: TxnEvent, dst: TxnEvent, *, visibility_only: bool = False
+        self, src: _Moment, dst: _Moment, *, visibility_only: bool = False
     ) -> tuple[_Edge, ...] | None:
         """Return the shortest path of dependencies from ``src`` to ``dst``, or None.
 
@@ -279,10 +313,10 @@ class ProofBuilder:
         allows only wr and process edges; under read atomicity, only one such edge. Under
         serializability and snapshot isolation, it makes no difference.
         """
-        limited = visibility_only and self._order_kind not in _TOTAL_ORDERS
-        only_one_edge = limited and self._order_kind == "atomic"
+        limited = visibility_only and not self._order_kind.is_total
+        only_one_edge = limited and self._order_kind is OrderKind.ATOMIC
 
-        paths: dict[TxnEvent, tuple[_Edge, ...]] = {src: ()}
+        paths: dict[_Moment, tuple[_Edge, ...]] = {src: ()}
         queue = deque([src])
         while queue:
             node = queue.popleft()
@@ -307,145 +341,170 @@ class ProofBuilder:
             premises = frozenset([len(self._conclusions)])
             self._conclusions.append(_Conclusion(first, second, refutation))
 
-        step = _step(first.writer, second.writer, WW, first.key)
+        dependency = _dependency(first.writer, second.writer, WW, first.key)
         ww_edge = _Edge(
-            (second.writer, 0), order, implies_visibility=False, premises=premises, step=step
+            _start_of(second.writer),
+            order,
+            implies_visibility=False,
+            premises=premises,
+            dependency=dependency,
         )
-        self._add((first.writer, self._commit), ww_edge)
+        self._add(self._commit_of(first.writer), ww_edge)
 
-        if self._order_kind in _TOTAL_ORDERS:
-            source = f" from {_name(first.writer)}" if first.version >= 0 else ""
+        if self._order_kind.is_total:
+            source = "" if first.is_initial else f" from {_name(first.writer)}"
             read = f"read {self._describer.key(first.key)}{source}"
             for reader in self._readers[first]:
                 reason = f"{_name(reader)} {read} before {_name(second.writer)} wrote it"
-                step = _step(reader, second.writer, RW, first.key)
+                dependency = _dependency(reader, second.writer, RW, first.key)
                 missed = _Edge(
-                    (second.writer, self._commit),
+                    self._commit_of(second.writer),
                     reason,
                     implies_visibility=False,
                     premises=premises,
-                    step=step,
+                    dependency=dependency,
                 )
-                self._add((reader, 0), missed)
+                self._add(_start_of(reader), missed)
 
-    def _proof_lines(
-        self, pair: tuple[_Write, _Write], one: _Refutation, other: _Refutation
-    ) -> Iterator[str]:
-        """Yield the lines of a proof that neither of the two writes in ``pair`` can come first.
+    def _proof_of(
+        self,
+        first: _Write,
+        second: _Write,
+        against_order: _Refutation,
+        against_opposite: _Refutation,
+    ) -> Proof:
+        """Prove that two writes fit neither in the order (first, second) nor in the opposite one.
 
-        ``one`` is the evidence against the order (pair[0], pair[1]), and ``other`` against the
-        reverse. The proof begins with the orders of other writes on which that evidence relies.
+        The proof begins with the orders of other writes on which the two refutations rely.
         """
+        conclusions = self._conclusions_behind(against_order.premises | against_opposite.premises)
+        lines = [
+            _with_reason(*conclusion, self._why_it_must_precede(*conclusion))
+            for conclusion in conclusions
+        ]
+        final = (against_order, against_opposite)
+        refutations = (*(conclusion.refutation for conclusion in conclusions), *final)
+        keys = {edge.key for refutation in refutations for edge in refutation.cycle}
+        alternatives = tuple(refutation.cycle for refutation in final if refutation.cycle)
+
+        # The proof ends with ``against_order``, so make that the more vivid one.
+        if against_opposite.vividness > against_order.vividness:
+            first, second = second, first
+            against_order, against_opposite = against_opposite, against_order
+        lines += self._contradiction(first, second, against_order, against_opposite)
+        stale = None
+        if against_order.reader is not None:
+            stale = StaleRead(against_order.reader, first.key, first.version, second.version)
+        return Proof(tuple(lines), alternatives, frozenset({*keys, first.key}), stale)
+
+    def _conclusions_behind(self, premises: Iterable[int]) -> list[_Conclusion]:
+        """Return the conclusions with these numbers, and those on which they rest, in order."""
         # A conclusion rests only on earlier ones, so one pass backwards finds all that are needed.
-        needed = set(one.premises | other.premises)
+        needed = set(premises)
         for number in range(len(self._conclusions) - 1, -1, -1):
             if number in needed:
                 needed |= self._conclusions[number].refutation.premises
-        conclusions = [self._conclusions[number] for number in sorted(needed)]
-        for first, second, refutation in conclusions:
-            yield _with_reason(
-                first, second, refutation, self._why_before(first, second, refutation)
-            )
-
-        reasons = (*(conclusion.refutation for conclusion in conclusions), one, other)
-        self.alternatives = tuple(reason.cycle for reason in (one, other) if reason.cycle)
-        steps = (step for reason in reasons for step in reason.cycle)
-        self.keys = frozenset(step.key for step in steps) | {pair[0].key}
-        yield from self._contradiction(*pair, one, other)
+        return [self._conclusions[number] for number in sorted(needed)]
 
     def _contradiction(
-        self, first: _Write, second: _Write, one: _Refutation, other: _Refutation
+        self,
+        first: _Write,
+        second: _Write,
+        against_order: _Refutation,
+        against_opposite: _Refutation,
     ) -> Iterator[str]:
-        """Yield the proof's last lines: why two versions of a key fit in neither order."""
-        # The proof ends with ``one``, so make that the refutation with a reader, or else a path.
-        if (other.reader >= 0, bool(other.path)) > (one.reader >= 0, bool(one.path)):
-            first, second, one, other = second, first, other, one
-        order = _describe_order(first.writer, second.writer)
-        opposite = _describe_order(second.writer, first.writer)
-
-        if one.reader >= 0:
-            self.stale = StaleRead(one.reader, first.key, first.version, second.version)
-        if one.reader >= 0 and other.reader >= 0:
+        """Yield the proof's last lines; the arguments are as in ``_proof_of``."""
+        if against_order.reader is not None and against_opposite.reader is not None:
             both = f"{_name(first.writer)} and {_name(second.writer)}"
             key = self._describer.key(first.key)
+            order = _describe_order(first.writer, second.writer)
+            opposite = _describe_order(second.writer, first.writer)
             yield f"{both} wrote {key}, so one must precede the other. But neither is possible:"
-            yield f"If {order}: {self._reason(first, second, one)}"
-            yield f"If {opposite}: {self._reason(second, first, other)}"
+            yield f"If {order}: {self._why_it_cannot_precede(first, second, against_order)}"
+            yield f"If {opposite}: {self._why_it_cannot_precede(second, first, against_opposite)}"
             return
 
-        # Give no reason if ``first`` is the initial state, or if it would only repeat ``order``.
-        if first.version >= 0 and not _is_restatement(first, second, other):
-            how = (
-                self._why_before(first, second, other)
-                if other.path
-                else "as the reads of the list show"
-            )
-            yield _with_reason(first, second, other, how)
-        if one.reader >= 0:
-            yield self._describe_path(second, one)
-            yield f"But {_name(one.reader)} {self._describe_miss(first, second)}"
+        # Say why ``first`` must precede ``second``, unless that is obvious or has been said.
+        if not first.is_initial and not _is_restatement(first, second, against_opposite):
+            why = "as the reads of the list show"
+            if against_opposite.path:
+                why = self._why_it_must_precede(first, second, against_opposite)
+            yield _with_reason(first, second, against_opposite, why)
+
+        # Then say why it cannot.
+        path_text = self._describe_path(second, against_order)
+        if against_order.reader is None:
+            yield f"But {_with_reason(second, first, against_order, path_text)}"
         else:
-            yield f"But {_with_reason(second, first, one, self._describe_path(second, one))}"
+            yield path_text
+            yield f"But {_name(against_order.reader)} {self._describe_miss(first, second)}"
 
-    def _why_before(self, first: _Write, second: _Write, refutation: _Refutation) -> str:
+    def _why_it_must_precede(
+        self, first: _Write, second: _Write, against_opposite: _Refutation
+    ) -> str:
         """Say why ``first`` was written before ``second``, as an intermediate step of a proof."""
-        path_text = self._describe_path(first, refutation)
-        if refutation.reader < 0:
-            return path_text
-        read = f"{_name(refutation.reader)} {self._describe_miss(second, first)}"
-        last = f"{_name(second.writer)} wrote {self._describer.key(second.key)} last"
-        return f"{path_text}. Yet {read}, so {last}"
+        why = self._why_it_cannot_precede(second, first, against_opposite)
+        if against_opposite.reader is None:
+            return why
+        return f"{why}, so {_name(second.writer)} wrote {self._describer.key(second.key)} last"
 
-    def _reason(self, first: _Write, second: _Write, refutation: _Refutation) -> str:
-        """Say why version ``first`` cannot precede version ``second``."""
-        path_text = self._describe_path(second, refutation)
-        if refutation.reader < 0:
+    def _why_it_cannot_precede(
+        self, first: _Write, second: _Write, against_order: _Refutation
+    ) -> str:
+        """Say why ``first`` cannot have been written before ``second``."""
+        path_text = self._describe_path(second, against_order)
+        if against_order.reader is None:
             return path_text
-        return f"{path_text}. Yet {_name(refutation.reader)} {self._describe_miss(first, second)}"
+        miss = self._describe_miss(first, second)
+        return f"{path_text}. Yet {_name(against_order.reader)} {miss}"
 
-    def _describe_path(self, second: _Write, refutation: _Refutation) -> str:
+    def _describe_path(self, path_start: _Write, refutation: _Refutation) -> str:
         """Join the phrases of the dependency path ``refutation.path`` into one clause of a proof.
 
         Example: ``T3 read y from T2 and T4 read z from T3, so T4 must see T2's writes``. Here T2 is
-        ``second.writer`` and T4 is ``refutation.reader``. If there is no reader, "so ..." is left
-        out.
+        ``path_start.writer`` and T4 is ``refutation.reader``. If there is no reader, "so ..." is
+        left out.
         """
         path_text = join_names(tuple(dict.fromkeys(edge.why for edge in refutation.path)))
-        if refutation.reader >= 0:
-            path_text += f", so {_name(refutation.reader)} must see {_name(second.writer)}'s writes"
-        return path_text
+        if refutation.reader is None:
+            return path_text
+        reader, writer = _name(refutation.reader), _name(path_start.writer)
+        return f"{path_text}, so {reader} must see {writer}'s writes"
 
-    def _describe_miss(self, first: _Write, second: _Write) -> str:
-        """Say that a read saw the version ``first`` of a key, and not the version ``second``.
+    def _describe_miss(self, seen: _Write, missed: _Write) -> str:
+        """Say that a read saw the version ``seen`` of a key, and not the version ``missed``.
 
         Example: ``read x -> 1 from T1, not the 2 from T2``.
         """
-        read = f"read {self._describer.key(first.key)}"
-        missed = f"the {self._describer.value(second.version)} from {_name(second.writer)}"
-        if first.version < 0:
+        read = f"read {self._describer.key(seen.key)}"
+        missed_text = f"the {self._describer.value(missed.version)} from {_name(missed.writer)}"
+        if seen.is_initial:
             # The list may have had elements of transactions that are no part of the proof.
             if self._is_list_append:
-                return f"{read} without {missed}"
-            return f"{read} -> {self._describer.describe_initial(first.key)}, not {missed}"
-        seen = f"{self._describer.value(first.version)} from {_name(first.writer)}"
+                return f"{read} without {missed_text}"
+            return f"{read} -> {self._describer.describe_initial(seen.key)}, not {missed_text}"
+        seen_text = f"{self._describer.value(seen.version)} from {_name(seen.writer)}"
         if self._is_list_append:
-            return f"{read} with the {seen}, but without {missed}"
-        return f"{read} -> {seen}, not {missed}"
+            return f"{read} with the {seen_text}, but without {missed_text}"
+        return f"{read} -> {seen_text}, not {missed_text}"
 
 
 def _is_restatement(first: _Write, second: _Write, refutation: _Refutation) -> bool:
     """Return whether the path is just an earlier conclusion about the same two writers."""
-    return len(refutation.path) == 1 and _links(refutation.path[0], first, second, WW)
+    return len(refutation.path) == 1 and _is_direct_edge(refutation.path[0], first, second, WW)
 
 
-def _links(edge: _Edge, first: _Write, second: _Write, kind: int) -> bool:
-    step = edge.step
-    return step is not None and step == _step(first.writer, second.writer, kind, step.key)
+def _is_direct_edge(edge: _Edge, first: _Write, second: _Write, kind: int) -> bool:
+    """Return whether ``edge`` is of this kind, and leads from the one writer to the other."""
+    dependency = edge.dependency
+    if dependency is None:
+        return False
+    return (dependency.src, dependency.dst, dependency.kind) == (first.writer, second.writer, kind)
 
 
 def _with_reason(first: _Write, second: _Write, refutation: _Refutation, reason: str) -> str:
     """Join a claim such as "T1 precedes T2" and its reason, unless the reason restates it."""
-    if refutation.path and _links(refutation.path[0], first, second, PROCESS):
+    if refutation.path and _is_direct_edge(refutation.path[0], first, second, PROCESS):
         return reason
     return f"{_describe_order(first.writer, second.writer)}: {reason}"
 
@@ -454,7 +513,11 @@ def _describe_order(one: int, other: int) -> str:
     return f"{_name(one)} precedes {_name(other)}"
 
 
-def _step(src: int, dst: int, kind: int, key: int) -> CycleEdge:
+def _start_of(txn: int) -> _Moment:
+    return _Moment(txn, is_commit=False)
+
+
+def _dependency(src: int, dst: int, kind: int, key: int) -> CycleEdge:
     return CycleEdge(src=src, dst=dst, kind=kind, key=key)
 
 

@@ -14,7 +14,7 @@ and C move behind D, or D moves before B. The latter moves fewer nodes, and give
 from __future__ import annotations
 
 from collections.abc import Sequence
-from typing import Final
+from typing import Final, NamedTuple
 
 import numpy as np
 
@@ -23,6 +23,9 @@ from hearsay.checker.transactions.cycles.graph_jit import Adjacency
 from hearsay.checker.transactions.inference.base import offsets
 from hearsay.checker.transactions.jit_dispatch import sized
 from hearsay.checker.transactions.polygraph.order_jit import (
+    EDGE_COLUMNS,
+    LOG_COLUMNS,
+    NONE,
     Execution,
     Side,
     explore,
@@ -34,6 +37,53 @@ from hearsay.histories.columns.columns import Int32s, Int64s
 
 _FREE_STEPS_PER_TXN: Final = 500
 """A search runs compiled only for work beyond this, which the stock workloads stay within."""
+_STEPS_PER_ACCESS: Final = 2
+"""The steps that a visit to a transaction takes for each of its reads and writes; a guess."""
+_PROGRESS_MIN: Final = 0.25
+"""A search counts as at least this far, since its first conflicts say little; a guess."""
+
+
+class WriteClash(NamedTuple):
+    """Two writes of a key that the order does not keep apart.
+
+    Writes are apart if one is committed, and read by all its readers, before the other.
+    """
+
+    one: int
+    other: int
+
+
+class WrongRead(NamedTuple):
+    """An *open read*, which accepts any write of its value, finds a ``write`` of another value."""
+
+    write: int
+    open_read: int
+
+
+class _WorkEstimate:
+    """Extrapolates the steps of a whole search, so that a hard one is compiled early.
+
+    Attributes:
+        steps: The estimate, for ``sized``.
+        visits: The number of nodes that were visited so far.
+    """
+
+    def __init__(self, polygraph: Polygraph) -> None:
+        accesses = polygraph.accesses
+        self.steps = polygraph.node_count + len(polygraph.dst)
+        self.visits = 0
+        self._furthest = 0
+        self._node_count = polygraph.node_count
+        self._free_steps = _FREE_STEPS_PER_TXN * accesses.txn_count
+        access_count = len(accesses.read) + len(accesses.write)
+        self._steps_per_visit = _STEPS_PER_ACCESS * access_count / accesses.txn_count
+
+    def record_replay(self, begin: int, end: int) -> None:
+        self.visits += end - begin
+        self._furthest = max(self._furthest, end)
+        progress = max(self._furthest / self._node_count, _PROGRESS_MIN)
+        expected = int(self.visits * self._steps_per_visit / progress)
+        self.steps = max(0, expected - self._free_steps)
 
 
 class IncrementalOrder:
@@ -53,19 +103,15 @@ class IncrementalOrder:
     def __init__(self, polygraph: Polygraph, out: Adjacency, topo_order: Int32s) -> None:
         self._polygraph = polygraph
         nodes, accesses = polygraph.node_count, polygraph.accesses
-        self._work = nodes + len(out.dst)
-        # The nodes visited so far, and the furthest position that a replay has reached. They only
-        # serve to estimate ``_work``, which decides whether the loops run compiled.
-        self._visits = self._reached = 0
+        self._work = _WorkEstimate(polygraph)
         self._forward = _side(out)
         self._backward = _side(adjacency(nodes, polygraph.dst, polygraph.src))
-        # A row holds the node that the edge leads to, its label, and the row of the next older edge
-        # out of the same node, or -1. The first ``_rows`` rows are in use.
-        self._assumed = _unset(2, 3)  # Each edge has a row, and the next row has it reversed.
-        self._rows = 0
+        self._assumed = _unset(2, EDGE_COLUMNS)
+        """A stack of the assumed edges.  Each has a row, and the next row has it reversed."""
+        self._assumed_rows_used = 0
 
         time = polygraph.priority.copy()
-        sized(propagate_times, self._work)(out, topo_order, time)
+        sized(propagate_times, self._work.steps)(out, topo_order, time)
         node_at = topo_order[np.argsort(time[topo_order], kind="stable")].astype(np.int64)
         self.position = np.argsort(node_at)
 
@@ -79,74 +125,65 @@ class IncrementalOrder:
             txn_of=txn_of,
             open_offset=offsets(polygraph.open_reads.reader, accesses.txn_count),
             current=_unset(int(accesses.key.max(initial=-1)) + 1),
-            log=_unset(len(accesses.key), 3),
+            undo_log=_unset(len(accesses.key), LOG_COLUMNS),
         )
         # The positions before ``_replayed`` have been executed without a conflict, and have not
         # moved since, so the next replay begins there.
         self._replayed = self._log_size = 0
 
-    def first_conflict(self) -> tuple[int, int] | None:
-        """Return the earliest two writes of a key that the order does not keep apart, or None.
-
-        Writes are apart if one is committed, and read by all its readers, before the other. If an
-        open read r finds the wrong write before that, return that write and ``~r`` instead.
-
-        An *open read* is one that accepts any write of the value that it returned.
-        """
+    def first_conflict(self) -> WriteClash | WrongRead | None:
+        """Return the earliest point at which the order does not explain the reads, if any."""
         graph, first = self._polygraph, self._replayed
-        self._replayed, self._log_size, one, other = sized(replay, self._work)(
+        stop = sized(replay, self._work.steps)(
             self._execution, graph.accesses, graph.open_reads, first, self._log_size
         )
-        self._visits += self._replayed - first
-        self._reached = max(self._reached, self._replayed)
-        self._work = self._expected_work()
-        return None if one < 0 else (int(one), int(other))
+        self._replayed, self._log_size = stop.position, stop.log_size
+        self._work.record_replay(first, stop.position)
 
-    def add_edge(self, src: int, dst: int, label: int) -> list[int]:
-        """Add an edge and return ``[]``; or return the labels on the cycle that it would close."""
+        if stop.write == NONE:
+            return None
+        if stop.open_read != NONE:
+            return WrongRead(int(stop.write), int(stop.open_read))
+        return WriteClash(int(stop.write), int(stop.other_write))
+
+    def add_edge_or_find_cycle(self, src: int, dst: int, label: int) -> list[int] | None:
+        """Add an edge, unless it would close a cycle; then return the labels on that cycle."""
         low, high = self.position.item(dst), self.position.item(src)
         forward, backward = self._forward, self._backward
         if low < high:  # The edge points backwards, so nodes must move.
-            search = sized(explore, self._work)
-            following, has_cycle = search(forward, self._assumed, self.position, dst, src)
-            self._visits += following
+            search = sized(explore, self._work.steps)
+            following_count, has_cycle = search(forward, self._assumed, self.position, dst, src)
+            self._work.visits += following_count
             if has_cycle:
                 return [label, *self._labels(dst, src)]
             # Either what follows dst moves later, or what precedes src earlier: whichever is less.
-            preceding, _ = search(backward, self._assumed, self.position, src, dst)
-            self._visits += preceding
-            if following <= preceding:
-                self._move(forward.visited[:following], low, high, to_end=True)
+            preceding_count, _ = search(backward, self._assumed, self.position, src, dst)
+            self._work.visits += preceding_count
+            if following_count <= preceding_count:
+                self._move(forward.visited[:following_count], low, high, to_end=True)
             else:
-                self._move(backward.visited[:preceding], low, high, to_end=False)
+                self._move(backward.visited[:preceding_count], low, high, to_end=False)
 
-        row = self._rows
+        # Push the edge, and make it the newest one at both of its ends.
+        row = self._assumed_rows_used
         if row == len(self._assumed):
             self._assumed = np.concatenate([self._assumed, self._assumed])
         self._assumed[row] = dst, label, forward.newest[src]
         self._assumed[row + 1] = src, label, backward.newest[dst]
         forward.newest[src], backward.newest[dst] = row, row + 1
-        self._rows += 2
-        return []
+        self._assumed_rows_used += 2
+        return None
 
     def backtrack(self, is_true: Sequence[bool]) -> None:
         """Take back the newest edges, down to the first one for whose label ``is_true`` is true."""
-        while self._rows:
-            dst, label, older_out = self._assumed[self._rows - 2].tolist()
+        while self._assumed_rows_used:
+            row = self._assumed_rows_used - 2
+            dst, label, older_out = self._assumed[row].tolist()
             if is_true[label]:
                 break
-            src, _, older_in = self._assumed[self._rows - 1].tolist()
+            src, _, older_in = self._assumed[row + 1].tolist()
             self._forward.newest[src], self._backward.newest[dst] = older_out, older_in
-            self._rows -= 2
-
-    def _expected_work(self) -> int:
-        """Extrapolate the steps of the whole search, so that a hard one is compiled early."""
-        accesses = self._polygraph.accesses
-        steps_per_visit = 2 * (len(accesses.read) + len(accesses.write)) / accesses.txn_count
-        # The first few conflicts say little about the rest.
-        progress = max(self._reached / len(self.position), 0.25)
-        steps = int(self._visits * steps_per_visit / progress)
-        return max(0, steps - _FREE_STEPS_PER_TXN * accesses.txn_count)
+            self._assumed_rows_used = row
 
     def _move(self, nodes: Int64s, low: int, high: int, *, to_end: bool) -> None:
         """Move ``nodes`` to the start or the end of the positions from ``low`` to ``high``."""
@@ -164,7 +201,7 @@ class IncrementalOrder:
         while goal != source:
             labels.append(self._forward.label.item(goal))
             goal = self._forward.parent.item(goal)
-        return [label for label in labels if label >= 0]
+        return [label for label in labels if label != NONE]
 
 
 def _side(out: Adjacency) -> Side:
@@ -173,4 +210,4 @@ def _side(out: Adjacency) -> Side:
 
 
 def _unset(*shape: int) -> Int64s:
-    return np.full(shape, -1, dtype=np.int64)
+    return np.full(shape, NONE, dtype=np.int64)

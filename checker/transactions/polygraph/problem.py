@@ -8,23 +8,50 @@ transaction that read the earlier version did so before the later one was writte
 from __future__ import annotations
 
 from dataclasses import dataclass, replace
+from enum import Enum, auto
 from typing import Final, NamedTuple
 
 import numpy as np
 
 from hearsay.checker.transactions.common_jit import AUXILIARY, RW, WR
 from hearsay.checker.transactions.cycles.graph import Bools, Graph, is_of_kinds
-from hearsay.checker.transactions.inference.base import Inferred, distinct, offsets, stable_argsort
+from hearsay.checker.transactions.inference.base import (
+    Inferred,
+    distinct,
+    distinct_pairs,
+    offsets,
+    stable_argsort,
+)
 from hearsay.histories.columns.columns import Int32s, Int64s, UInt8s
-from hearsay.histories.columns.txn_columns import OK, READ, WRITE
+from hearsay.histories.columns.txn_columns import OK, READ, WRITE, TxnColumns
 from hearsay.histories.op import FOREVER
+
+
+class OrderKind(Enum):
+    """What a consistency model demands of the order of transactions."""
+
+    ATOMIC = auto()
+    """Each sees all writes of the transactions that it read from."""
+    CAUSAL = auto()
+    """Each sees all writes in its causal past, and all agree on one order of writes."""
+    CAUSAL_PAST = auto()
+    """Each sees its causal past, but processes may order concurrent writes differently."""
+    SNAPSHOT = auto()
+    """Each reads at one moment and writes at another."""
+    SERIAL = auto()
+    """They run one after another."""
+
+    @property
+    def is_total(self) -> bool:
+        """Return whether all transactions lie on one timeline; else at most writes are ordered."""
+        return self in (OrderKind.SNAPSHOT, OrderKind.SERIAL)
 
 
 class Accesses(NamedTuple):
     """The writes of committed transactions, and who read them.
 
-    Only a transaction's last write to each key counts. These writes (*entries* in the code) are
-    numbered in order of key. An extra transaction, numbered last, writes every key's initial state.
+    Only a transaction's last write to each key counts.  These writes are numbered in order of key.
+    An extra transaction, numbered last, writes every key's initial state.
 
     Attributes:
         txn_count: Number of transactions, including the extra one.
@@ -49,6 +76,16 @@ class Accesses(NamedTuple):
     write: Int64s
     read_offset: Int64s
     read: Int64s
+
+
+def initial_txn(accesses: Accesses) -> int:
+    """Return the extra transaction, which writes the initial state of every key."""
+    return accesses.txn_count - 1
+
+
+def write_of_each_read(accesses: Accesses) -> Int64s:
+    """Return the write that was read, for each element of ``accesses.reader``."""
+    return np.repeat(np.arange(len(accesses.key)), np.diff(accesses.reader_offset))
 
 
 class OpenReads(NamedTuple):
@@ -78,7 +115,7 @@ class Polygraph:
 
     Attributes:
         node_count: Number of moments and auxiliary nodes.
-        event_count: Number of moments; these are the first nodes.
+        moment_count: Number of moments; these are the first nodes.
         begin, commit: The nodes at which each transaction starts and commits. They are one and the
             same node, except under snapshot isolation.
         src, dst: Shape (edges,); node ``src[i]`` is known to precede node ``dst[i]``.
@@ -90,7 +127,7 @@ class Polygraph:
 
     accesses: Accesses
     node_count: int
-    event_count: int
+    moment_count: int
     begin: Int32s
     commit: Int32s
     src: Int32s
@@ -108,48 +145,55 @@ def accesses_of(inferred: Inferred, *, is_list_append: bool) -> Accesses:
     Cost: O(n log n).
     """
     columns, writes = inferred.columns, inferred.writes
-    txns, versions, keys = len(columns.index), len(columns.values), len(columns.keys)
+    txn_count, version_count, key_count = len(columns.index), len(columns.values), len(columns.keys)
     final = (columns.f == WRITE) & (writes.final == 1) & (inferred.committed[writes.txn_of] == 1)
-    written = np.flatnonzero(final)
+    last_writes = np.flatnonzero(final)
 
     # Slots number the versions first, then each key's state before all writes.
-    slots = np.concatenate([columns.argument[written], versions + np.arange(keys)])
-    key = np.concatenate([columns.key[written], np.arange(keys, dtype=np.int32)])
-    writer = np.concatenate([writes.txn_of[written], np.full(keys, txns, dtype=np.int32)])
+    slots = np.concatenate([columns.argument[last_writes], version_count + np.arange(key_count)])
+    key = np.concatenate([columns.key[last_writes], np.arange(key_count, dtype=np.int32)])
+    writer = np.concatenate(
+        [writes.txn_of[last_writes], np.full(key_count, txn_count, dtype=np.int32)]
+    )
     by_key = stable_argsort(key)
     slots, key, writer = slots[by_key], key[by_key], writer[by_key]
 
-    # Find the write that each read saw. ``entry`` maps a slot to the number of its only write.
-    entry = np.full(versions + keys, -1, dtype=np.int64)
-    entry[slots] = np.arange(len(slots))
-    entry[np.flatnonzero(writes.repeated)] = -1
+    # Find the write that each read saw, if its slot has exactly one.
+    write_of_slot = np.full(version_count + key_count, -1, dtype=np.int32)
+    write_of_slot[slots] = np.arange(len(slots))
+    write_of_slot[np.flatnonzero(writes.repeated)] = -1
     reads = external_reads(inferred)
-    empty = columns.seen_offset[reads + 1] == columns.seen_offset[reads]
-    # The appended 0 keeps the index valid if nothing was seen; ``empty`` discards that result.
-    last = np.append(columns.seen, 0)[columns.seen_offset[reads + 1] - 1]
-    found = entry[np.where(empty, versions + columns.key[reads], last)]
+    seen_write = write_of_slot[_slots_seen(columns, reads)]
     reader = writes.txn_of[reads]
 
     # Keep each pair (write, other transaction that read it) once, sorted by the write.
-    from_other_txn = (found >= 0) & (writer[found] != reader)
-    found, reader = np.divmod(
-        distinct(found[from_other_txn] * (txns + 1) + reader[from_other_txn]), txns + 1
-    )
+    from_other_txn = (seen_write >= 0) & (writer[seen_write] != reader)
+    seen_write, reader = distinct_pairs(seen_write[from_other_txn], reader[from_other_txn])
 
+    # The initial state of a list has a position too: it comes first.
+    slot_has_position = np.append(inferred.position >= 0, np.ones(key_count, dtype=np.bool_))
     by_reader, by_writer = map(stable_argsort, (reader, writer))
-    has_position = np.append(inferred.position, np.zeros(keys, dtype=np.int32))[slots] >= 0
     return Accesses(
-        txn_count=txns + 1,
+        txn_count=txn_count + 1,
         writer=writer,
         key=key,
-        has_position=has_position & is_list_append,
-        reader_offset=offsets(found, len(slots)),
-        reader=reader.astype(np.int32),
-        write_offset=offsets(writer, txns + 1),
+        has_position=slot_has_position[slots] & is_list_append,
+        reader_offset=offsets(seen_write, len(slots)),
+        reader=reader,
+        write_offset=offsets(writer, txn_count + 1),
         write=by_writer,
-        read_offset=offsets(reader, txns + 1),
-        read=found[by_reader],
+        read_offset=offsets(reader, txn_count + 1),
+        read=seen_write[by_reader].astype(np.int64),
     )
+
+
+def _slots_seen(columns: TxnColumns, reads: Int64s) -> Int32s:
+    """Return the last version that each of ``reads`` saw, or else its key's initial state."""
+    slots: Int32s = len(columns.values) + columns.key[reads]
+    end = columns.seen_offset[reads + 1]
+    saw_a_version = end > columns.seen_offset[reads]
+    slots[saw_a_version] = columns.seen[end[saw_a_version] - 1]
+    return slots
 
 
 def are_writes_ordered(accesses: Accesses) -> bool:
@@ -158,27 +202,28 @@ def are_writes_ordered(accesses: Accesses) -> bool:
     They do if a key's writers form a chain: B read A's value before it wrote, C read B's, and so
     on.
     """
-    keys = int(accesses.key.max(initial=0)) + 1
-    initial = accesses.writer == accesses.txn_count - 1
+    key_count = int(accesses.key.max(initial=0)) + 1
+    is_initial = accesses.writer == initial_txn(accesses)
 
     # Pack (transaction, key) into one number, for each write and for each read.
-    written = accesses.writer.astype(np.int64) * keys + accesses.key
-    source = np.repeat(np.arange(len(written)), np.diff(accesses.reader_offset))
-    read = accesses.reader.astype(np.int64) * keys + accesses.key[source]
+    writer_and_key = accesses.writer.astype(np.int64) * key_count + accesses.key
+    seen_write = write_of_each_read(accesses)
+    reader_and_key = accesses.reader.astype(np.int64) * key_count + accesses.key[seen_write]
 
     # A write begins a chain if its transaction has not read the key. A key may have one chain.
-    has_read_key = np.isin(written, read)
-    chain_count = np.bincount(accesses.key[~initial & ~has_read_key], minlength=keys)
+    has_read_key = np.isin(writer_and_key, reader_and_key)
+    chain_count = np.bincount(accesses.key[~is_initial & ~has_read_key], minlength=key_count)
     if (chain_count > 1).any():
         return False
 
     # The chain must not fork, as it does if two writers have read the same value.
-    replaced = source[np.isin(read, written)]
-    if len(distinct(replaced)) < len(replaced):
+    overwritten_by_reader = seen_write[np.isin(reader_and_key, writer_and_key)]
+    if len(distinct(overwritten_by_reader)) < len(overwritten_by_reader):
         return False
 
     # A writer that read the initial state begins a chain, too.
-    chain_count += np.bincount(accesses.key[replaced[initial[replaced]]], minlength=keys)
+    overwritten_initial = overwritten_by_reader[is_initial[overwritten_by_reader]]
+    chain_count += np.bincount(accesses.key[overwritten_initial], minlength=key_count)
     return bool((chain_count <= 1).all())
 
 
@@ -207,29 +252,25 @@ def polygraph_of(
         ignored_edges: The kinds of edges to ignore.
         is_snapshot: True if a transaction may read at one moment and write at another.
     """
-    kept = ~is_of_kinds(graph.kind, ignored_edges)
-    # Keep edges out of auxiliary nodes only for the few keys that have a kept edge into one.
-    # The extra last element is for the key -1, which process and realtime edges have.
-    continued = np.zeros(len(inferred.columns.keys) + 1, dtype=np.bool_)
-    continued[graph.key[kept & (graph.kind != AUXILIARY) & (graph.dst >= graph.txn_count)]] = True
-    kept &= (graph.kind != AUXILIARY) | continued[graph.key]
-
-    nodes, events = graph.node_count + 1, graph.txn_count + 1
-    node = np.arange(events, dtype=np.int32)
+    kept = _kept_edges(graph, ignored_edges, key_count=len(inferred.columns.keys))
+    node_count, moment_count = graph.node_count + 1, graph.txn_count + 1
+    node = np.arange(moment_count, dtype=np.int32)
     txns, initial = node[:-1], node[-1]
     # The initial state's node goes right after the transactions, so auxiliary nodes move up by one.
-    src, dst = (ends[kept] + (ends[kept] >= initial) for ends in (graph.src, graph.dst))
+    src, dst = graph.src[kept], graph.dst[kept]
+    src[src >= initial] += 1
+    dst[dst >= initial] += 1
 
     columns = inferred.columns
     ended = np.where(columns.completed == FOREVER, columns.invoked, columns.completed)
-    priority = np.zeros(nodes, dtype=np.int64)
+    priority = np.zeros(node_count, dtype=np.int64)
     priority[np.argsort(ended, kind="stable")] = txns + 1
 
     # The initial state precedes every transaction, as if each had read from it.
     polygraph = Polygraph(
         accesses=accesses,
-        node_count=nodes,
-        event_count=events,
+        node_count=node_count,
+        moment_count=moment_count,
         begin=node,
         commit=node,
         src=np.append(src, np.full(graph.txn_count, initial, dtype=np.int32)),
@@ -241,6 +282,19 @@ def polygraph_of(
     return _split_start_commit(polygraph, kind) if is_snapshot else polygraph
 
 
+def _kept_edges(graph: Graph, ignored_edges: tuple[int, ...], *, key_count: int) -> Bools:
+    """Return a mask of the edges that are not ignored, and do not just continue ignored ones."""
+    kept = ~is_of_kinds(graph.kind, ignored_edges)
+    leaves_auxiliary = graph.kind == AUXILIARY
+    enters_auxiliary = kept & ~leaves_auxiliary & (graph.dst >= graph.txn_count)
+
+    # The extra last element is for ``NO_KEY``, which is -1.
+    key_has_auxiliary_path = np.zeros(key_count + 1, dtype=np.bool_)
+    key_has_auxiliary_path[graph.key[enters_auxiliary]] = True
+    kept &= ~leaves_auxiliary | key_has_auxiliary_path[graph.key]
+    return kept
+
+
 def _split_start_commit(polygraph: Polygraph, kind: UInt8s) -> Polygraph:
     """Split each graph node u into a start ``2 u``, where it reads, and a commit ``2 u + 1``.
 
@@ -249,15 +303,16 @@ def _split_start_commit(polygraph: Polygraph, kind: UInt8s) -> Polygraph:
     bundle edges between transactions, can lie on either sort of dependency, so they are split in
     two as well.
     """
-    is_aux = kind == AUXILIARY
-    # An rw edge leads from a start to a commit, and any other from a commit to a start.
-    source = 2 * polygraph.src + (kind != RW)
-    target = 2 * polygraph.dst + (kind == RW)
-    source[is_aux], target[is_aux] = 2 * polygraph.src[is_aux], 2 * polygraph.dst[is_aux]
+    # An rw edge leads from a start to a commit, and any other from a commit to a start.  The first
+    # copy of an auxiliary edge leads from a start to a start.
+    is_aux, is_rw = kind == AUXILIARY, kind == RW
+    src_start, dst_start = 2 * polygraph.src, 2 * polygraph.dst
+    source = np.where(is_rw | is_aux, src_start, src_start + 1)
+    target = np.where(is_rw, dst_start + 1, dst_start)
     return replace(
         polygraph,
         node_count=2 * polygraph.node_count,
-        event_count=2 * polygraph.event_count,
+        moment_count=2 * polygraph.moment_count,
         begin=2 * polygraph.begin,
         commit=2 * polygraph.commit + 1,
         # The edges above, the second copy of each auxiliary edge, and each start to its commit.

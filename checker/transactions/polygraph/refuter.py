@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
-from typing import Final
+from typing import Final, NamedTuple
 
 import numpy as np
 
@@ -11,15 +11,61 @@ from hearsay.checker.interface.base import Deadline, no_deadline
 from hearsay.checker.transactions.common_jit import PROCESS, REALTIME
 from hearsay.checker.transactions.inference.base import Inferred
 from hearsay.checker.transactions.polygraph.decide import OrderSpec
-from hearsay.checker.transactions.polygraph.problem import accesses_of
+from hearsay.checker.transactions.polygraph.problem import (
+    OrderKind,
+    accesses_of,
+    initial_txn,
+    write_of_each_read,
+)
 from hearsay.histories.columns.columns import Bools, Int32s, Int64s
 from hearsay.histories.columns.txn_columns import OK
 
 REFUTER_TXNS_MAX: Final = 5_000
-"""The most transactions for which ``TransactionRefuter``, with its n-by-n matrices, is used."""
+"""The most transactions for which the refuter, with its n-by-n matrices, is used; a guess."""
 
 _WINDOW_SIZES: Final = (32, 64, 128, 256, 512)
-"""The window sizes, in consecutive transactions, in which a violation is looked for, in turn."""
+"""A violation is looked for among this many consecutive transactions, in turn; a guess."""
+
+
+class _Rivals(NamedTuple):
+    """The transactions that compete for keys.
+
+    Attributes:
+        share_key: A matrix that says which two transactions wrote a common key.
+        reader, source, rival: ``reader[i]`` got a key from ``source[i]``, and a third transaction,
+            ``rival[i]``, also wrote that key.
+    """
+
+    share_key: Bools
+    reader: Int64s
+    source: Int64s
+    rival: Int64s
+
+
+class _MomentOrder(NamedTuple):
+    """A ``matrix`` that says which moment precedes which, and two views that share its memory.
+
+    Under snapshot isolation, a transaction begins (and reads) at one moment, and commits at a
+    second one.  Otherwise these are the same moment, and both views are the whole matrix.
+
+    Attributes:
+        commits_before_begin: Element [u, v] says that transaction u commits before v begins.
+        begins_before_commit: Element [u, v] says that u begins before v commits.
+    """
+
+    matrix: Bools
+    commits_before_begin: Bools
+    begins_before_commit: Bools
+
+
+def _empty_order(txn_count: int, kind: OrderKind) -> _MomentOrder:
+    if kind is not OrderKind.SNAPSHOT:
+        matrix = np.zeros((txn_count, txn_count), dtype=np.bool_)
+        return _MomentOrder(matrix, matrix, matrix)
+    matrix = np.zeros((2 * txn_count, 2 * txn_count), dtype=np.bool_)
+    begin, commit = slice(0, None, 2), slice(1, None, 2)
+    np.fill_diagonal(matrix[begin, commit], val=True)  # Each begins before it commits.
+    return _MomentOrder(matrix, matrix[commit, begin], matrix[begin, commit])
 
 
 class TransactionRefuter:
@@ -41,15 +87,17 @@ class TransactionRefuter:
 
         # _read[u, v] says that v read from u; _visible[u, v] says that v must see the writes of u.
         self._read = np.zeros((accesses.txn_count, accesses.txn_count), dtype=np.bool_)
-        self._write_seen = np.repeat(np.arange(len(accesses.key)), np.diff(accesses.reader_offset))
+        self._write_seen = write_of_each_read(accesses)
         self._read[accesses.writer[self._write_seen], accesses.reader] = True
         self._visible = self._read.copy()
-        self._visible[-1, :-1] = True  # Every transaction sees the initial state.
+        initial = initial_txn(accesses)
+        real = slice(0, initial)
+        self._visible[initial, real] = True
         if PROCESS not in spec.ignored_edges:
-            same = columns.process[:, None] == columns.session
-            self._visible[:-1, :-1] |= np.triu(same, 1)
+            earlier_in_session = np.triu(columns.process[:, None] == columns.session, k=1)
+            self._visible[real, real] |= earlier_in_session
         if REALTIME not in spec.ignored_edges:
-            self._visible[:-1, :-1] |= columns.completed[:, None] < columns.invoked
+            self._visible[real, real] |= columns.completed[:, None] < columns.invoked
 
     def failing_window(self, deadline: Deadline = no_deadline) -> range:
         """Return a range of transactions that together violate the model, or an empty range.
@@ -78,64 +126,64 @@ class TransactionRefuter:
         order of writes, and misses violations that show only when both orders of a pair are tried.
         """
         kind = self._order_kind
-        part = np.append(np.array(rows, dtype=np.int64), self._accesses.txn_count - 1)
+        part = np.append(np.array(rows, dtype=np.int64), initial_txn(self._accesses))
+        order, commits_before_begin, begins_before_commit = _empty_order(len(part), kind)
+        commits_before_begin |= self._visible[np.ix_(part, part)]
 
-        # Under snapshot isolation, a transaction reads at one moment and writes at a second one.
-        moments = 2 if kind == "snapshot" else 1
-        begin, commit = slice(0, None, moments), slice(moments - 1, None, moments)
-        order = np.zeros((moments * len(part), moments * len(part)), dtype=np.bool_)
-        # These are views of ``order``: u commits before v begins, and u begins before v commits.
-        precedes, begins_before = order[commit, begin], order[begin, commit]
-        np.fill_diagonal(begins_before, kind == "snapshot")
-        precedes |= self._visible[np.ix_(part, part)]
-        visible = precedes.copy() if kind in ("atomic", "causal") else precedes
-        if kind == "causal":
+        if kind in (OrderKind.ATOMIC, OrderKind.CAUSAL):
+            visible = commits_before_begin.copy()  # Deduced orders of writes make nothing visible.
+        else:
+            visible = commits_before_begin  # This is an alias, so it grows with the order.
+        if kind is OrderKind.CAUSAL:
             _close_transitively(visible)
 
         # Add what follows from the order so far, until there is a cycle or nothing new.
-        share_key, (reader, source, rival) = self._rivals(part)
-        while _close_transitively(order):
+        share_key, reader, source, rival = self._rivals(part)
+        while True:
+            _close_transitively(order)
+            has_cycle = order.diagonal().any()
+            if has_cycle:
+                return True
             known = np.count_nonzero(order)
+
             # A rival that the reader had to see wrote before the source.  One that wrote after the
             # source also did so after the read.
-            is_older, is_newer = visible[rival, reader], begins_before[source, rival]
-            if kind == "past":  # Writes need no common order, so nothing further follows.
+            is_older, is_newer = visible[rival, reader], begins_before_commit[source, rival]
+            if kind is OrderKind.CAUSAL_PAST:  # Writes need no common order, so no more follows.
                 return bool((is_older & is_newer).any())
-            precedes[rival[is_older], source[is_older]] = True
-            if kind in ("serial", "snapshot"):
-                precedes |= share_key & begins_before  # Two writers of a key never overlap.
-                begins_before[reader[is_newer], rival[is_newer]] = True
+            commits_before_begin[rival[is_older], source[is_older]] = True
+            if kind.is_total:
+                # Two writers of a key never overlap.
+                commits_before_begin |= share_key & begins_before_commit
+                begins_before_commit[reader[is_newer], rival[is_newer]] = True
             if np.count_nonzero(order) == known:
                 return False
-        return True
 
-    def _rivals(self, part: Int64s) -> tuple[Bools, Int64s]:
-        """Return which transactions of ``part`` compete for keys, by their indices in ``part``.
-
-        The first result is a matrix that says which two wrote a common key. The second has a column
-        (reader, source, rival) wherever a reader got a key from a source, and a third transaction,
-        the rival, also wrote that key.
-        """
+    def _rivals(self, part: Int64s) -> _Rivals:
+        """Return which transactions of ``part`` compete for keys, by their indices in ``part``."""
         accesses = self._accesses
-        index = np.full(accesses.txn_count, -1)
-        index[part] = np.arange(len(part))
+        index_in_part = np.full(accesses.txn_count, -1)
+        index_in_part[part] = np.arange(len(part))
         # A transaction of unknown outcome counts only if another one in ``part`` has read from it.
         took_effect = np.zeros(accesses.txn_count, dtype=np.bool_)
         took_effect[part] = self._is_ok[part] | self._read[np.ix_(part, part)].any(axis=1)
-        is_made = took_effect[accesses.writer]
-        key, writer = accesses.key[is_made], index[accesses.writer[is_made]]
+        write_took_effect = took_effect[accesses.writer]
+        key = accesses.key[write_took_effect]
+        writer = index_in_part[accesses.writer[write_took_effect]]
 
         share_key = np.zeros((len(part), len(part)), dtype=np.bool_)
         one, other = _matches(key, key)
         share_key[writer[one], writer[other]] = one != other
 
-        reads = np.flatnonzero(is_made[self._write_seen] & (index[accesses.reader] >= 0))
+        is_reader_in_part = index_in_part[accesses.reader] >= 0
+        reads = np.flatnonzero(write_took_effect[self._write_seen] & is_reader_in_part)
         seen = self._write_seen[reads]
         read, other = _matches(accesses.key[seen], key)
-        reader, source = index[accesses.reader[reads]][read], index[accesses.writer[seen]][read]
+        reader = index_in_part[accesses.reader[reads]][read]
+        source = index_in_part[accesses.writer[seen]][read]
         rival = writer[other]
         is_third = (rival != reader) & (rival != source)
-        return share_key, np.stack([reader, source, rival])[:, is_third]
+        return _Rivals(share_key, reader[is_third], source[is_third], rival[is_third])
 
 
 def _matches(numbers: Int32s, ascending: Int32s) -> tuple[Int64s, Int64s]:
@@ -143,14 +191,15 @@ def _matches(numbers: Int32s, ascending: Int32s) -> tuple[Int64s, Int64s]:
 
     For example, [7, 5] and [5, 7, 7] give i = [0, 0, 1] and j = [1, 2, 0].
     """
-    end = np.searchsorted(ascending, numbers, side="right")
-    count = end - np.searchsorted(ascending, numbers)
+    begin = np.searchsorted(ascending, numbers)
+    count = np.searchsorted(ascending, numbers, side="right") - begin
     i = np.repeat(np.arange(len(numbers)), count)
-    return i, np.arange(len(i)) + (end - np.cumsum(count))[i]
+    pairs_before = np.cumsum(count) - count
+    rank_in_group = np.arange(len(i)) - pairs_before[i]
+    return i, begin[i] + rank_in_group
 
 
-def _close_transitively(order: Bools) -> bool:
-    """Add an edge for each path to the adjacency matrix ``order``; return whether it is acyclic."""
+def _close_transitively(order: Bools) -> None:
+    """Add an edge for each path to the adjacency matrix ``order``."""
     for v in range(len(order)):
         order[order[:, v].nonzero()] |= order[v]
-    return not order.diagonal().any()

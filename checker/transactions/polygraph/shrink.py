@@ -8,13 +8,14 @@ from typing import Final
 from hearsay.checker.interface.base import Deadline, no_deadline
 
 _READABLE_TXNS_MAX: Final = 6
-"""A counterexample with more transactions is hard to follow, so a smaller one is searched for."""
+"""A larger counterexample is hard to follow, so a smaller one is searched for; a guess."""
 
 _PRIME: Final = 1009
 _SHUFFLE_FACTORS: Final = (541, 547, 557, 563)
 """Multipliers that shuffle the transactions when the search for a counterexample is retried.
 
-Each gives one repeatable shuffle: transaction i is sorted by ``i * factor % _PRIME``.
+Each gives one repeatable shuffle: transaction i is sorted by ``i * factor % _PRIME``.  That four
+retries are enough is a guess.
 """
 
 

@@ -26,12 +26,14 @@ from hearsay.checker.transactions.inference.base import Inferred
 from hearsay.checker.transactions.polygraph.causal_order import (
     Pairs,
     ReachabilityMatrix,
+    SessionChains,
     VectorClocks,
     chains_of,
     read_atomic_overwrites,
 )
 from hearsay.checker.transactions.polygraph.problem import (
     Polygraph,
+    initial_txn,
 )
 from hearsay.checker.transactions.polygraph.solve import Solution
 
@@ -42,14 +44,24 @@ A clock takes 32 bits per client, and the alternative (``ReachabilityMatrix``) o
 transaction.
 """
 
+_NO_PAIRS: Final = np.empty(0, dtype=np.int32), np.empty(0, dtype=np.int32)
 
-def check_visibility(
+
+def check_read_atomic(polygraph: Polygraph, *, sessions: bool) -> Solution:
+    """Do as ``check_causal``, but a transaction knows only of those that it read from.
+
+    With ``sessions``, it also knows of the earlier ones of its process.  Cost: O(n log n).
+    """
+    process = polygraph.process if sessions else None
+    return _check_acyclic(polygraph, [*read_atomic_overwrites(polygraph.accesses, process)])
+
+
+def check_causal(
     polygraph: Polygraph,
     graph: Graph,
     inferred: Inferred,
     budget: Budget,
     *,
-    causal: bool,
     sessions: bool,
     converges: bool,
     is_list_append: bool,
@@ -67,42 +79,46 @@ def check_visibility(
         graph: The dependencies; only the process and wr edges are used.
         inferred: The history; only the processes and times of its transactions are used.
         budget: Limits the time; at the deadline the result is ``TIME_LIMIT``.
-        causal: True if "knows of" is transitive.
         sessions: True if a transaction knows of the earlier ones of its process.
         converges: True if all processes must agree on one order of the writes.
         is_list_append: True if reads return lists.
 
-    Cost: O(n log n), times the number of clients if ``causal``. If vector clocks cannot decide, the
-    check computes one bit for each pair of transactions.
+    Cost: O(n log n), times the number of clients.  If vector clocks cannot decide, the check
+    computes one bit for each pair of transactions.
     """
     accesses = polygraph.accesses
-    read = np.repeat(accesses.writer, np.diff(accesses.reader_offset)), accesses.reader
-    if not causal:
-        processes = inferred.columns.process if sessions else None
-        return _check_acyclic(polygraph, [*read_atomic_overwrites(accesses, processes)])
-
     if is_list_append:  # A read after the reader's own append also shows whose appends came before.
-        read = graph.src[graph.kind == WR], graph.dst[graph.kind == WR]
-    chains = chains_of(inferred)
-    # This mask selects no edge at all unless ``sessions`` is true.
-    process = (graph.kind == PROCESS) & sessions
-    followers = graph.dst[process]
+        wr_edges = _edges_of_kind(graph, WR)
+    else:
+        wr_edges = np.repeat(accesses.writer, np.diff(accesses.reader_offset)), accesses.reader
+    session_edges = _edges_of_kind(graph, PROCESS) if sessions else _NO_PAIRS
 
-    # A session that branches at a time-out does not fit into one chain.
-    branches = (inferred.columns.process[followers] != inferred.columns.session[followers]).any()
-    has_long_chains = chains.count * VECTOR_CLOCK_TXNS_MIN <= accesses.txn_count
-    if chains.count and has_long_chains and not branches:
+    chains = chains_of(inferred)
+    if _suits_vector_clocks(inferred, chains, session_edges):
         # Suppose first that each transaction knew of all earlier ones of its client. A history
         # that passes this stricter check also passes the exact one.
-        clocks = VectorClocks(accesses, chains, *_concatenate([read, chains.links]))
+        clocks = VectorClocks(accesses, chains, *_concatenate([wr_edges, chains.links]))
         answer = _check_causal_order(clocks, polygraph, [chains.links], budget, converges=converges)
         is_exact = sessions and chains.are_processes
         if is_exact or answer is not Solution.NO_ORDER:
             return answer
 
-    src, dst = _concatenate([read, (graph.src[process], followers)])
-    bits = ReachabilityMatrix(accesses, src, dst)
+    bits = ReachabilityMatrix(accesses, *_concatenate([wr_edges, session_edges]))
     return _check_causal_order(bits, polygraph, [], budget, converges=converges)
+
+
+def _edges_of_kind(graph: Graph, kind: int) -> Pairs:
+    is_of_kind = graph.kind == kind
+    return graph.src[is_of_kind], graph.dst[is_of_kind]
+
+
+def _suits_vector_clocks(inferred: Inferred, chains: SessionChains, session_edges: Pairs) -> bool:
+    columns = inferred.columns
+    _, later = session_edges
+    if (columns.process[later] != columns.session[later]).any():
+        return False  # A session that branches at a time-out does not fit into one chain.
+    txn_count = len(chains.chain)
+    return chains.count > 0 and chains.count * VECTOR_CLOCK_TXNS_MIN <= txn_count
 
 
 def _check_causal_order(
@@ -124,20 +140,19 @@ def _check_causal_order(
         return Solution.NO_ORDER
 
     found = []
-    for first, table in causal_order.blocks():
-        found.append(causal_order.overwrite_pairs(first, table))
+    for block in causal_order.blocks():
+        found.append(causal_order.overwrite_pairs(block))
         if budget.deadline():
             return Solution.TIME_LIMIT
     if converges:
         return _check_acyclic(polygraph, [*assumed, *found])
 
-    # ``other`` must have overwritten ``one``, which is impossible if it causally precedes ``one``.
-    one, other = _concatenate(found)
-    # The last transaction stands for the initial state, so no write can come before it.
-    if (other == polygraph.accesses.txn_count - 1).any():
+    # Neither the initial state nor a causal predecessor of a write can have overwritten it.
+    overwritten, overwriter = _concatenate(found)
+    if (overwriter == initial_txn(polygraph.accesses)).any():
         return Solution.NO_ORDER
-    for first, table in causal_order.blocks():
-        if causal_order.any_precedes(other, one, first, table):
+    for block in causal_order.blocks():
+        if causal_order.any_precedes(overwriter, overwritten, block):
             return Solution.NO_ORDER
         if budget.deadline():
             return Solution.TIME_LIMIT

@@ -44,7 +44,11 @@ def vector_clocks(out: Adjacency, topo_order: Int32s, chain: Int32s, width: int)
 
 
 def overwritten_by_clock(
-    accesses: Accesses, key_offset: Int64s, ranked: Int32s, chain: Int32s, clock: Int32s
+    accesses: Accesses,
+    key_offset: Int64s,
+    sorted_writers: Int32s,
+    chain_of_sorted: Int32s,
+    clock: Int32s,
 ) -> Int32s:
     """Find the pairs that follow from the causal order, given as vector clocks.
 
@@ -53,28 +57,37 @@ def overwritten_by_clock(
 
     Args:
         key_offset: The writes of key k are those from ``key_offset[k]`` to the next key's.
-        ranked: A copy of ``accesses.writer``, sorted within each key by chain and then by number.
-        chain: The chain of each of ``ranked``; chains that are no column of ``clock`` are skipped.
+        sorted_writers: ``accesses.writer``, sorted within each key by chain and then by number.
+        chain_of_sorted: The chain of each of those; one that is no column of ``clock`` is skipped.
     """
     writer, offset, reader = accesses.writer, accesses.reader_offset, accesses.reader
     pairs = []
     for k in range(len(key_offset) - 1):
-        high, end = key_offset[k], key_offset[k + 1]
-        while high < end:
-            # This key's writers in chain c are ranked[low:high].
-            low, c = high, chain[high]
-            high = bisect_left(chain, c + 1, low, end)
-            if not 0 <= c < clock.shape[1]:
+        key_begin, key_end = key_offset[k], key_offset[k + 1]
+        chain_end = key_begin
+        while chain_end < key_end:
+            # Take the next chain among the writers of this key.
+            chain_begin = chain_end
+            chain = chain_of_sorted[chain_begin]
+            chain_end = bisect_left(chain_of_sorted, chain + 1, chain_begin, key_end)
+            if not 0 <= chain < clock.shape[1]:
                 continue
-            for b in range(key_offset[k], end):
-                known = -1
-                for at in range(offset[b], offset[b + 1]):
-                    known = max(known, clock[reader[at], c])
-                if known >= ranked[low]:
-                    latest = ranked[bisect_left(ranked, known + 1, low, high) - 1]
-                    if latest > clock[writer[b], c] and latest != writer[b]:
-                        pairs.append(latest)
-                        pairs.append(writer[b])
+
+            for seen_write in range(key_begin, key_end):
+                # Find the latest transaction of the chain that any reader of the write knew of.
+                latest_known = -1
+                for at in range(offset[seen_write], offset[seen_write + 1]):
+                    latest_known = max(latest_known, clock[reader[at], chain])
+                if latest_known < sorted_writers[chain_begin]:
+                    continue  # They knew of none of the chain's writes to this key.
+
+                known_end = bisect_left(sorted_writers, latest_known + 1, chain_begin, chain_end)
+                overwritten = sorted_writers[known_end - 1]
+                overwriter = writer[seen_write]
+                # Skip the pair if the overwriter knew of the other anyway.
+                if overwritten > clock[overwriter, chain] and overwritten != overwriter:
+                    pairs.append(overwritten)
+                    pairs.append(overwriter)
     return np.array(pairs, np.int32)
 
 
@@ -115,24 +128,28 @@ def overwritten_atomically(
     """
     read_offset, write_offset = accesses.read_offset, accesses.write_offset
     initial = accesses.txn_count - 1
-    last_reader = np.full(initial, -1, np.int32)
+    real_txn_count = accesses.txn_count - 1
+    handled_for = np.full(real_txn_count, -1, np.int32)  # The last reader of each source.
     pairs = []
-    for t in range(initial):
+    for t in range(real_txn_count):
         begin, end = read_offset[t], read_offset[t + 1]
-        for one in source[begin:end]:
-            if one == initial or last_reader[one] == t:  # Nothing is before the initial state.
-                continue
-            last_reader[one] = t
+        for known_txn in source[begin:end]:
+            if known_txn == initial:
+                continue  # Nothing is before the initial state.
+            if handled_for[known_txn] == t:
+                continue  # Look at each source only once for each reader.
+            handled_for[known_txn] = t
+
             # Intersect two ascending lists of keys, in leaps because one may be much longer.
-            r, w, stop = begin, write_offset[one], write_offset[one + 1]
+            r, w, stop = begin, write_offset[known_txn], write_offset[known_txn + 1]
             while r < end and w < stop:
                 if read_key[r] < write_key[w]:
                     r = bisect_left(read_key, write_key[w], r + 1, end)
                 elif read_key[r] > write_key[w]:
                     w = bisect_left(write_key, read_key[r], w + 1, stop)
                 else:
-                    if source[r] != one:
-                        pairs.append(one)
+                    if source[r] != known_txn:
+                        pairs.append(known_txn)
                         pairs.append(source[r])
                     r += 1
     return np.array(pairs, np.int32)

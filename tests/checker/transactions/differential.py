@@ -289,14 +289,14 @@ def against_definitions(seeds: range) -> Counter[str]:
     for seed in seeds:
         history = small_history(random.Random(seed), lists=True, read_back=True, unknown=0.0)
         result = checked(history, lists=True, models=())
-        if any(not finding.steps and finding.kind != "lost-update" for finding in result.findings):
+        if any(not finding.edges and finding.kind != "lost-update" for finding in result.findings):
             continue
         found = relations(history)
         if found is None:
             continue
         counts["histories"] += 1
         # At these levels, a lost update adds nothing to what the cycles say.
-        out = frozenset(ruled_out_by(f.kind for f in result.findings if f.steps))
+        out = frozenset(ruled_out_by(f.kind for f in result.findings if f.edges))
         for model, broken in broken_levels(found).items():
             assert (model in out) == broken, describe_case(seed, model, f"{broken=}", history)
             counts[model] += broken

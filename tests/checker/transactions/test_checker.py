@@ -69,7 +69,7 @@ def test_final_reads_order_only_registers_that_may_be_stale_and_have_one_order(
     workload: str, models: tuple[str, ...], stricter: tuple[str, ...] | None
 ) -> None:
     history = replace(parse_history("0: read x -> nil [10, 11]"), last_reads_from=Nanos(10))
-    checker = TransactionChecker(workload, models).with_final_order(history)
+    checker = TransactionChecker(workload, models).checker_with_final_order(history)
     assert (checker and checker.models) == stricter
 
 

@@ -39,9 +39,9 @@ def _names(graph: Graph) -> dict[str, int]:
     assert found.undecided == ()
     names: dict[str, int] = {}
     for cycle in found.found:
-        for one, other in zip(cycle.steps, (*cycle.steps[1:], cycle.steps[0]), strict=True):
+        for one, other in zip(cycle.edges, (*cycle.edges[1:], cycle.edges[0]), strict=True):
             assert one.dst == other.src
-        names[cycle.name] = min(names.get(cycle.name, 1 << 30), len(cycle.steps))
+        names[cycle.name] = min(names.get(cycle.name, 1 << 30), len(cycle.edges))
     return names
 
 

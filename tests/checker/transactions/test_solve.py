@@ -83,7 +83,9 @@ def test_the_search_the_deduction_and_the_refuter_agree_with_brute_force(is_snap
         history = with_stale_reads(random.Random(seed))
         holds = bool(oracle(history))
         problem = solve._preprocess(polygraph(history, sessions=False, is_snapshot=is_snapshot))
-        assert isinstance(solve._search(problem, Budget(), inf), np.ndarray) == holds, seed
+        found = solve._search(problem, Budget(), inf)
+        assert found is not None
+        assert (found.answer is Solution.ORDER) == holds, seed
 
         # Histories as small as these need no search, so the two incomplete methods decide them.
         if topological_order(adjacency(problem.node_count, problem.src, problem.dst)) is not None:
@@ -108,7 +110,8 @@ def test_the_order_of_processes_guides_a_search_that_need_not_respect_it() -> No
         deduced = deduce(solve._preprocess(replace(problem, process=process)), no_deadline)
         assert deduced is not None
         found = solve._search(deduced, Budget(), conflicts_max=100)
-        assert found is Solution.UNKNOWN if gives_up else isinstance(found, np.ndarray)
+        assert (found is None) == gives_up
+        assert found is None or found.answer is Solution.ORDER
 
 
 @pytest.mark.parametrize(
@@ -125,5 +128,5 @@ def test_an_order_is_verified(order: str, holds: bool) -> None:
     # Transaction t starts at node 2 t and commits at 2 t + 1; the initial state comes last.
     history = parse_history("0: write x 1 [0, 9]\n1: write x 2 [1, 9]\n2: read x -> 1 [2, 9]")
     problem = solve._preprocess(polygraph(history, sessions=False, is_snapshot=True))
-    assert problem.node_count == problem.event_count
+    assert problem.node_count == problem.moment_count
     assert solve.is_valid_order(problem, np.argsort(list(map(int, order.split())))) == holds

@@ -74,7 +74,7 @@ def test_a_walk_through_one_transaction_twice_is_cut_down_to_a_cycle() -> None:
     # The two rings share node 1, so one walk has both rw edges, and they are not adjacent.
     edges = [*ring(RW, WW), *ring(WW, RW, WW, first=1)]
     for cycle in search(edges).found:
-        assert list(cycle.steps) in [each for edge in edges for each in all_cycles(edges, [edge])]
+        assert list(cycle.edges) in [each for edge in edges for each in all_cycles(edges, [edge])]
 
 
 def test_a_prefix_violation_has_each_missed_write_right_after_a_read() -> None:
@@ -93,7 +93,7 @@ def test_the_cycles_found_rule_out_as_much_as_all_cycles_do() -> None:
         edges = [edge for edge in edges if edge.kind not in in_time or edge.src < edge.dst]
         cycles = [cycle for edge in edges for cycle in all_cycles(edges, [edge])]
 
-        found = [list(cycle.steps) for cycle in search(edges).found]
+        found = [list(cycle.edges) for cycle in search(edges).found]
         assert all(cycle in cycles for cycle in found), seed
         expected = ruled_out_by(map(classify_cycle, cycles))
         assert ruled_out_by(map(classify_cycle, found)) == expected, seed
@@ -103,7 +103,7 @@ def test_a_forbidden_anomaly_gets_several_examples_and_an_allowed_one_only_one()
     edges = ring(WR, WR, WR)
     for first in range(3, 15, 2):
         edges += ring(WR, WR, first=first)
-    assert [len(cycle.steps) for cycle in search(edges).found] == [2] * EXAMPLES_MAX
+    assert [len(cycle.edges) for cycle in search(edges).found] == [2] * EXAMPLES_MAX
     assert len(search(edges, "read-uncommitted").found) == 1
 
 

@@ -30,7 +30,7 @@ def test_edges_come_and_go_as_in_a_plain_graph(seed: int) -> None:
     for label in range(60):
         src, dst = rng.sample(range(TXNS), 2)
         assumed[label] = src, dst
-        if cycle := order.add_edge(src, dst, label):
+        if cycle := order.add_edge_or_find_cycle(src, dst, label):
             blamed = nx.DiGraph([*known, *(assumed[each] for each in cycle)])
             assert not nx.is_directed_acyclic_graph(blamed)
 
