@@ -24,7 +24,9 @@ class Counter(Model[int]):
 
     def step(self, state: int, call: Call, outcome: Ok | None) -> int | Inconsistent:
         after = state + self._delta(call)
-        answered = after if outcome is None else _answered_value(call, outcome, after)
+        if outcome is None or not outcome.values:
+            return after
+        answered = _answered_value(call, outcome)
         if type(answered) is int and answered == after:
             return after
         return Inconsistent(f"the sum was {after}, but the answer was {describe_value(answered)}")
@@ -40,7 +42,13 @@ class Counter(Model[int]):
         return self.initial
 
     def adds(self, call: Call, outcome: Ok | None) -> tuple[int | None, int] | None:
-        answered = None if outcome is None else _answered_value(call, outcome, None)
+        """Return (the sum that the call reported, or ``None``; the amount that it added).
+
+        Return ``None`` instead of a pair if the answer is no integer.
+        """
+        if outcome is None or not outcome.values:
+            return None, self._delta(call)
+        answered = _answered_value(call, outcome)
         if answered is not None and type(answered) is not int:
             return None
         return answered, self._delta(call)
@@ -55,10 +63,8 @@ class Counter(Model[int]):
                 raise UnknownCall(self.name, call)
 
 
-def _answered_value(call: Call, outcome: Ok, default: int | None) -> Value:
-    """Return the counter value in the call's answer, or ``default`` if the answer has none."""
-    if not outcome.values:
-        return default
+def _answered_value(call: Call, outcome: Ok) -> Value:
+    """Return the sum in the call's answer; a read of nil counts as 0."""
     answered = outcome.values[0]
     return 0 if answered is None and isinstance(call, Read) else answered
 

@@ -6,7 +6,7 @@ import inspect
 from collections.abc import Callable, Container
 from contextlib import suppress
 from dataclasses import replace
-from typing import Any, Final
+from typing import Any, Final, NamedTuple
 
 from hearsay.base.user_errors import UserCodeFailed, user_error_in, wrap_user_errors
 from hearsay.checker.interface.errors import CheckerError, UnknownCall
@@ -20,26 +20,28 @@ from hearsay.histories.history import History, InitialState
 from hearsay.histories.text.notation import describe_call
 
 _CACHED_STEPS_MAX: Final = 200_000
-"""The results of at most this many steps are kept, which limits the memory for them."""
+"""The results of at most this many steps are kept, to limit their memory; a guess."""
 
 _PURITY_STEPS_MAX: Final = 200
-"""This many steps are taken once more at the end, to see that the model is pure."""
+"""This many steps are taken once more at the end, to see that the model is pure; a guess."""
 
 
 class DictOrderDependence(CheckerError):
     """The model depends on the order of a dict's entries, which its snapshots ignore."""
 
 
+class _RecordedStep(NamedTuple):
+    state: Snapshot
+    call: Call
+    outcome: Ok | None
+    after: object
+
+
 class GuardedModel(ModelProxy):
     """A user's model, whose states are kept as ``Snapshot``s.
 
-    Its methods raise ``UserCodeFailed`` if the model raises or returns nonsense. Unless
-    ``ordered``, dicts with equal entries are one state, so that a search need not try each order of
-    them; ``step`` then raises ``DictOrderDependence`` if the model can tell the difference.
-    A ``Snapshot`` is a hashable form of a state, from which the model only ever gets copies.
-    ``hints`` names the optional methods of the model that may be trusted, such as
-    ``observes_only``.  ``wrapped`` has the classes of calls whose client may have returned
-    ``Ok((value,))`` for ``Ok(value)``, so that this mistake is not reported as a violation.
+    A ``Snapshot`` is a hashable form of a state, from which the model only ever gets copies.  The
+    methods raise ``UserCodeFailed`` if the model raises or returns nonsense.
     """
 
     def __init__(
@@ -48,29 +50,41 @@ class GuardedModel(ModelProxy):
         hints: frozenset[str],
         *,
         ordered: bool,
-        wrapped: Container[type[Call]] = (),
+        maybe_tupled_calls: Container[type[Call]] = (),
     ) -> None:
-        self._uses_apply = getattr(model.step, "__func__", None) is Model.step
+        """Guard ``model``.
+
+        Args:
+            hints: The optional methods of the model that may be trusted, such as ``observes_only``.
+            ordered: If false, dicts with equal entries are one state, so that a search need not try
+                each order of them.  ``step`` raises ``DictOrderDependence`` if the model can tell.
+            maybe_tupled_calls: The classes of calls whose client may have returned ``Ok((value,))``
+                for ``Ok(value)``.  That mistake must not be reported as a violation.
+        """
+        self._uses_apply = _is_inherited(model.step, Model.step)
         self._method: Callable[..., Any] = model.apply if self._uses_apply else model.step
         self._label = f"the model {model.name}"
-        if getattr(self._method, "__func__", None) is Model.apply:
+        if _is_inherited(self._method, Model.apply):
             raise UserCodeFailed(f"{self._label} needs a method apply(state, call), or step()")
         if not self._call_user(hasattr, model, "initial"):
             raise user_error_in(self._method, f"{self._label} needs its first state, as initial")
 
         super().__init__(model, hints=frozenset())
         self._ordered = ordered
-        self._wrapped_calls = wrapped
+        self._maybe_tupled_calls = maybe_tupled_calls
 
         # A ``step`` that says ``Ok((value,))`` for ``Ok(value)`` would reject right answers.
         # Only its source tells that mistake from a model that really expects a list.
-        self._expects_tuple = False
+        self._source_has_tupled_ok = False
         with suppress(OSError, TypeError):
-            self._expects_tuple = not self._uses_apply and "Ok((" in inspect.getsource(self._method)
+            self._source_has_tupled_ok = not self._uses_apply and "Ok((" in inspect.getsource(
+                self._method
+            )
 
         self._has_observes_only = "observes_only" in hints
         self._step_cache: dict[tuple[object, int, int], tuple[object, Call, Ok | None]] = {}
-        self._recorded_steps: list[tuple[Snapshot, Call, Ok | None, object]] = []
+        """Maps (state, id of a call, id of an outcome) to (next state, the call, the outcome)."""
+        self._recorded_steps: list[_RecordedStep] = []
         self.initial = self._snapshot(model.initial)
         if {"installs", "needs"} <= hints:
             self.installs, self.needs = self._installs, self._needs
@@ -83,13 +97,17 @@ class GuardedModel(ModelProxy):
         # The search for evidence repeats the steps of the first search, several times.
         key = state, id(call), id(outcome)
         if (cached := self._step_cache.get(key)) is not None:
-            return cached[0]
+            after, _, _ = cached
+            return after
 
         after = super().step(state, call, outcome)
-        changes_state = (
-            self._has_observes_only and not isinstance(after, Inconsistent) and after != state
-        )
-        if changes_state and self.observes_only(call, outcome):
+        # A call that claims to observe only must either be refused, or leave the state as it is.
+        if (
+            self._has_observes_only
+            and not isinstance(after, Inconsistent)
+            and after != state
+            and self.observes_only(call, outcome)
+        ):
             raise user_error_in(
                 self.model.observes_only,
                 f"{self._label} says that {describe_call(call)} observes only, but it changes the"
@@ -119,7 +137,10 @@ class GuardedModel(ModelProxy):
     def _step_one(self, state: Snapshot, call: Call, outcome: Ok | None) -> Any:
         after = self._run_step(state.copy(), call, outcome)
         if isinstance(after, Inconsistent) and outcome is not None:
-            self._reject_wrapped_answer(state, call, outcome)
+            if type(call) in self._maybe_tupled_calls:
+                self._reject_tuple_from_client(state, call, outcome)
+            if self._source_has_tupled_ok:
+                self._reject_tuple_in_model(state, call, outcome)
 
         is_user_read = call.read_only and type(call) not in STOCK_FUNCTIONS
         if is_user_read and isinstance(after, Snapshot) and after != state:
@@ -130,29 +151,31 @@ class GuardedModel(ModelProxy):
             )
 
         if len(self._recorded_steps) < _PURITY_STEPS_MAX:
-            self._recorded_steps.append((state, call, outcome, after))
+            self._recorded_steps.append(_RecordedStep(state, call, outcome, after))
         if state.ignores_dict_order:
             after_reversed = self._run_step(state.reversed_copy(), call, outcome)
             if not _same_result(after, after_reversed):
                 raise DictOrderDependence
         return after
 
-    def _reject_wrapped_answer(self, state: Snapshot, call: Call, outcome: Ok) -> None:
-        """Raise if the model refuses ``outcome`` only because somebody wrote ``Ok((value,))``."""
-        # The mistake may be the client's, which then returned Ok((5,)) where the model wants Ok(5).
-        unwrapped = unpack_answers(call, outcome) if type(call) in self._wrapped_calls else None
-        # A ``step`` may accept any ``Ok()``, but an empty list may well be a wrong answer.
-        if (
-            unwrapped
-            and (unwrapped.values or self._uses_apply)
-            and self._accepts(state, call, unwrapped)
-        ):
+    def _reject_tuple_from_client(self, state: Snapshot, call: Call, outcome: Ok) -> None:
+        """Raise if the model refuses ``outcome`` only because it is ``Ok((5,))`` for ``Ok(5)``."""
+        unpacked = unpack_answers(call, outcome)
+        if unpacked is None:
+            return
+        if not unpacked.values and not self._uses_apply:
+            # An empty list unpacks to ``Ok()``, which a ``step`` may accept unchecked.  The empty
+            # list may well be a wrong answer, so we do not blame the client.
+            return
+        if self._accepts(state, call, unpacked):
             problem = f"{outcome!r:.200} cannot answer {describe_call(call)} in {self._label}"
-            raise UserCodeFailed(f"{problem}; {unpacking_hint(unwrapped)}")
+            raise UserCodeFailed(f"{problem}; {unpacking_hint(unpacked)}")
 
-        # Or it is the other way round.
-        if self._expects_tuple and self._accepts(state, call, Ok(outcome.values)):
-            problem = f"{self._label} expects {Ok(outcome.values)!r:.200}"
+    def _reject_tuple_in_model(self, state: Snapshot, call: Call, outcome: Ok) -> None:
+        """Raise if the model refuses ``outcome`` only because it expects it in a tuple."""
+        tupled = Ok(outcome.values)  # Ok(5) becomes Ok((5,)).
+        if self._accepts(state, call, tupled):
+            problem = f"{self._label} expects {tupled!r:.200}"
             raise user_error_in(self._method, f"{problem}; {unpacking_hint(outcome)}")
 
     def _accepts(self, state: Snapshot, call: Call, outcome: Ok) -> bool:
@@ -200,12 +223,14 @@ class GuardedModel(ModelProxy):
     def _installs(self, call: Call, outcome: Ok | None) -> Snapshot | None:
         if isinstance(call, StoredCall):
             return self._initial_state(call)
-        return self._value("installs", call, outcome)
+        return self._state_from_hint("installs", call, outcome)
 
     def _needs(self, call: Call, outcome: Ok | None) -> Snapshot | None:
-        return None if isinstance(call, StoredCall) else self._value("needs", call, outcome)
+        return (
+            None if isinstance(call, StoredCall) else self._state_from_hint("needs", call, outcome)
+        )
 
-    def _value(self, hint: str, call: Call, outcome: Ok | None) -> Snapshot | None:
+    def _state_from_hint(self, hint: str, call: Call, outcome: Ok | None) -> Snapshot | None:
         state = self._call_user(getattr(self.model, hint), call, outcome)
         return None if state is None else self._snapshot(state)
 
@@ -237,14 +262,23 @@ class GuardedModel(ModelProxy):
         return user_error_in(self._method, problem)
 
 
-def wrapped_calls(history: History) -> set[type[Call]]:
+def _is_inherited(method: object, default: object) -> bool:
+    """Return whether the bound ``method`` is still the function ``default`` of a base class."""
+    return getattr(method, "__func__", None) is default
+
+
+def calls_with_tupled_answers(history: History) -> set[type[Call]]:
     """Return the classes of calls whose answers could all be ``Ok((value,))`` for ``Ok(value)``."""
-    wrapped: dict[type[Call], bool] = {}
+    answered: set[type[Call]] = set()
+    ruled_out: set[type[Call]] = set()
     for op in history.ops:
-        if type(op.outcome) is Ok and op.outcome.values and wrapped.get(type(op.call), True):
-            unwrapped = unpack_answers(op.call, op.outcome)
-            wrapped[type(op.call)] = unwrapped is not None and len(unwrapped.values) <= 1
-    return {kind for kind, is_wrapped in wrapped.items() if is_wrapped}
+        kind = type(op.call)
+        if type(op.outcome) is Ok and op.outcome.values and kind not in ruled_out:
+            answered.add(kind)
+            unpacked = unpack_answers(op.call, op.outcome)
+            if unpacked is None or len(unpacked.values) > 1:
+                ruled_out.add(kind)
+    return answered - ruled_out
 
 
 def with_initial_states(history: History, model: Model[Any], contents: Any) -> History:

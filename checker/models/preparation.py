@@ -1,19 +1,22 @@
-"""Prepare a model for the checkers, which rely only on those of its claims that hold.
+"""Prepare a model for the checkers, which rely only on those of its hints that hold.
 
-``step`` alone defines a model. Its other methods, such as ``observes_only`` or ``installs``, are
-claims about ``step`` that allow shortcuts, and so is the class of a stock model. A subclass that
-changes the behaviour inherits claims that were never proved for it. The code calls such a method a
-*hint*.
+``step`` alone defines a model.  Its other methods, such as ``observes_only`` or ``installs``, are
+*hints*: claims about ``step`` that allow shortcuts.  The class of a stock model allows shortcuts,
+too.  A subclass that changes the behaviour inherits hints that were never proved for it.
 """
 
 from __future__ import annotations
 
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Iterable, Mapping
 from typing import Any, Final
 
 from hearsay.base.user_errors import T, UserCodeFailed, call_with_watchdog
 from hearsay.checker.interface.model import Model
-from hearsay.checker.models.guarded import DictOrderDependence, GuardedModel, wrapped_calls
+from hearsay.checker.models.guarded import (
+    DictOrderDependence,
+    GuardedModel,
+    calls_with_tupled_answers,
+)
 from hearsay.checker.models.proxy import ModelProxy
 from hearsay.checker.models.queues import UnorderedQueue
 from hearsay.checker.models.text import Text
@@ -23,9 +26,10 @@ from hearsay.histories.calls.user_calls import restore_calls
 from hearsay.histories.history import History
 
 STEP_MAX_S: Final = 10.0
-"""A user's model hangs if one call of it takes this many seconds."""
+"""A user's model hangs if one call of it takes this many seconds; a guess."""
 
 _HINT_METHODS: Final = frozenset({"observes_only", "installs", "needs"})
+_BEHAVIOUR_NAMES: Final = frozenset({"step", "apply", "independent_keys"})
 _DISPLAY_ATTRIBUTES: Final = frozenset({"name", "describe"})
 
 
@@ -51,8 +55,8 @@ def check_with_model(
 
     def attempt(*, ordered: bool) -> Verdict:
         hints = _trusted_hints(model)
-        wrapped = wrapped_calls(history)
-        guarded = GuardedModel(model, hints, ordered=ordered, wrapped=wrapped)
+        tupled = calls_with_tupled_answers(history)
+        guarded = GuardedModel(model, hints, ordered=ordered, maybe_tupled_calls=tupled)
         verdict = check(history, guarded)
         guarded.require_purity()
         return verdict
@@ -70,13 +74,14 @@ def check_with_model(
 
 def with_watchdog(model: Model[Any], work: Callable[[], T]) -> T:
     """Do ``work``, which calls ``model``; raise ``UserCodeFailed`` if a user's model hangs."""
-    if is_stock(model) and not isinstance(model, GuardedModel):
+    runs_user_code = isinstance(model, GuardedModel) or not is_stock(model)
+    if not runs_user_code:
         return work()
     return call_with_watchdog(work, f"the model {model.name}", STEP_MAX_S)
 
 
 def prepare_model(model: Model[Any]) -> Model[Any]:
-    """Return a deterministic form of ``model`` with hashable states, and only claims that hold.
+    """Return a deterministic form of ``model`` with hashable states, and only hints that hold.
 
     Raises:
         UserCodeFailed: A user's model has neither ``apply`` nor ``step``, or no usable ``initial``.
@@ -90,7 +95,7 @@ def prepare_model(model: Model[Any]) -> Model[Any]:
     return model
 
 
-def model_for(history: History, model: Model[Any]) -> Model[Any]:
+def with_sound_shortcuts(history: History, model: Model[Any]) -> Model[Any]:
     """Return ``model``, or a stand-in if the history has an operation that only ``step`` knows.
 
     The algorithms for registers assume that each answer names the value held, which an
@@ -104,7 +109,10 @@ def model_for(history: History, model: Model[Any]) -> Model[Any]:
 
 
 def is_stock(model: Model[Any]) -> bool:
-    """Return whether ``model`` is of one of Hearsay's own classes, and was not changed."""
+    """Return whether ``model`` is of one of Hearsay's own classes, and was not changed.
+
+    A proxy counts as stock even around a user's model, because it needs no further preparation.
+    """
     kind = type(model)
     if not kind.__module__.startswith(f"{__package__}."):
         return False
@@ -117,11 +125,11 @@ def is_stock(model: Model[Any]) -> bool:
 
 
 def _trusted_hints(model: Model[Any]) -> frozenset[str]:
-    """Return the claims of ``model`` that were made for its present behaviour.
+    """Return the hints of ``model`` that were written for its present behaviour.
 
     Suppose that a user's subclass of ``CasRegister`` overrides ``step`` so that reads have an
-    effect. It inherits ``observes_only``, which now wrongly says that they have none. So a claim
-    holds only if no subclass of the class that makes it, and not the object itself, overrides
+    effect. It inherits ``observes_only``, which now wrongly says that they have none. So a hint
+    holds only if no subclass of the class that defines it, and not the object itself, overrides
     anything but names and descriptions.
     """
     kinds = [kind for kind in type(model).__mro__ if kind not in Model.__mro__]
@@ -131,8 +139,15 @@ def _trusted_hints(model: Model[Any]) -> frozenset[str]:
     trusted: set[str] = set()
     for depth, layer in enumerate(layers):
         trusted |= _HINT_METHODS & layer.keys()
-        inherited = {"step", "apply", "independent_keys"}.union(*layers[depth + 1 :])
-        overridden = (inherited & layer.keys()) - _DISPLAY_ATTRIBUTES
-        if any(not name.startswith("__") for name in overridden):
+        if _changes_behaviour(layer, base_layers=layers[depth + 1 :]):
             break
     return frozenset(trusted)
+
+
+def _changes_behaviour(
+    layer: Mapping[str, object], base_layers: Iterable[Mapping[str, object]]
+) -> bool:
+    """Return whether ``layer``, the attributes of a class or an object, overrides what matters."""
+    inherited = _BEHAVIOUR_NAMES.union(name for base in base_layers for name in base)
+    overridden = (inherited & layer.keys()) - _DISPLAY_ATTRIBUTES
+    return any(not name.startswith("__") for name in overridden)

@@ -22,7 +22,7 @@ QueueState: TypeAlias = tuple[Hashable, ...]
 
 _Elements = TypeVar("_Elements", QueueState, list[Hashable])
 
-_ANY: Final = "any"
+_UNKNOWN_DEQUEUE: Final = "any"
 
 
 class _Container(Model[QueueState]):
@@ -30,7 +30,10 @@ class _Container(Model[QueueState]):
 
     independent_keys = True
     mutable_initial = list
-    """Returns a first state that ``step`` changes in place, for a replay that never goes back."""
+    """``step`` also accepts a list as its state, and then changes it in place (see ``_splice``).
+
+    The replay of a witness uses that to avoid copies.
+    """
 
     def observes_only(self, call: Call, outcome: Ok | None) -> bool:
         """Return whether this is a dequeue that found nothing."""
@@ -46,27 +49,32 @@ class _Container(Model[QueueState]):
         """Return the effects of the call that other ops may depend on: see ``ElementModel``.
 
         An enqueue has the effect ``("in", element)``, and a dequeue ``("out", element)``. An
-        indeterminate dequeue may have taken any element, so its effect is ``_ANY``.
+        indeterminate dequeue may have taken any element; its effect is ``_UNKNOWN_DEQUEUE``.
         """
         match call:
             case Enqueue(element=element):
                 return (("in", value_key(element)),)
             case Dequeue() if outcome is None:
-                return (_ANY,)
-            case _:
+                return (_UNKNOWN_DEQUEUE,)
+            case _:  # An answered dequeue.
                 return tuple(
                     ("out", value_key(value)) for value in (outcome.values if outcome else ())
                 )
 
     def relies_on(self, call: Call, outcome: Ok | None) -> Iterable[Hashable]:
+        """Return the effects that a subset of the history needs if it has this call.
+
+        With enqueue(3), it needs whatever may have taken 3 out, or else 3 would stay in the queue
+        and make later dequeues look wrong.  With a dequeue of 3, it needs the enqueue of 3.
+        """
         match call:
             case Enqueue(element=element):
-                return _ANY, ("out", value_key(element))
+                return _UNKNOWN_DEQUEUE, ("out", value_key(element))
             case Dequeue() if outcome is None:
                 return ()
-            case _:
+            case _:  # An answered dequeue.
                 values = outcome.values if outcome else ()
-                return _ANY, *(("in", value_key(value)) for value in values)
+                return _UNKNOWN_DEQUEUE, *(("in", value_key(value)) for value in values)
 
 
 class Queue(_Container):
@@ -129,11 +137,7 @@ class UnorderedQueue(_Container):
                 return _splice(state, at=_position(state, added), added=(added,))
             case Dequeue():
                 if outcome is None:
-                    # It may have taken any element; an empty queue stays as it is.
-                    positions = range(max(len(state), 1))
-                    return Choice(
-                        frozenset(_splice(tuple(state), at, removed=1) for at in positions)
-                    )
+                    return _without_any_one(tuple(state))
                 if not outcome.values:
                     reason = _wrong_answer(state[:1], outcome)
                     return state if reason is None else Inconsistent(reason)
@@ -147,11 +151,18 @@ class UnorderedQueue(_Container):
                 raise UnknownCall(self.name, call)
 
     def observes_only(self, call: Call, outcome: Ok | None) -> bool:
-        # Even a dequeue that found nothing rules out some of the states of a ``Choice``.
-        return super().observes_only(call, None)
+        super().observes_only(call, outcome)  # This raises for an unknown call.
+        return False  # Even a dequeue that found nothing rules out some states of a ``Choice``.
 
     def describe(self, state: QueueState) -> str:
         return f"{{{excerpt([describe_value_key(element) for element in state])}}}"
+
+
+def _without_any_one(state: QueueState) -> Choice[QueueState]:
+    """Return the states after a dequeue that may have taken any element."""
+    if not state:
+        return Choice(frozenset({state}))
+    return Choice(frozenset(_splice(state, at, removed=1) for at in range(len(state))))
 
 
 def _wrong_answer(first: QueueState, outcome: Ok | None) -> str | None:

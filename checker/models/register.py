@@ -85,7 +85,7 @@ class CasRegister(Model[RegisterState]):
 
         An answered call needs the value that its client got back. An indeterminate compare-and-set
         needs its expected value, since it has no effect otherwise. An ``UNREPORTED`` one needs any
-        other value, which this method cannot say: see ``preparation.model_for``.
+        other value, which this method cannot say: see ``preparation.with_sound_shortcuts``.
         """
         match call:
             case Read():

@@ -40,7 +40,10 @@ class SetModel(Model[SetState]):
     independent_keys = True
     initial: SetState = frozenset()
     mutable_initial = set
-    """Returns a first state that ``step`` changes in place, for a replay that never goes back."""
+    """``step`` also accepts a ``set`` as its state, and then ``|=`` and ``-=`` change it in place.
+
+    The replay of a witness uses that to avoid copies.
+    """
 
     def step(self, state: SetState, call: Call, outcome: Ok | None) -> SetState | Inconsistent:
         match call:
@@ -75,6 +78,7 @@ class SetModel(Model[SetState]):
                 raise UnknownCall(self.name, call)
 
     def offers(self, call: Call, outcome: Ok | None) -> Iterable[Hashable]:
+        """Return a tag for the change that the call makes, if any: see ``ElementModel``."""
         match call:
             case Add(element=element):
                 return (("added", value_key(element)),)
@@ -84,6 +88,11 @@ class SetModel(Model[SetState]):
                 return ()
 
     def relies_on(self, call: Call, outcome: Ok | None) -> Iterable[Hashable]:
+        """Return the changes that a subset of the history needs if it has this call.
+
+        An add needs the removals of its element: without them, a later read that lacks the element
+        would look wrong.
+        """
         answer = None if outcome is None or not outcome.values else outcome.values[0]
         match call:
             case Add(element=element):
@@ -107,7 +116,8 @@ class RepeatingSet(SetModel):
     def step(self, state: SetState, call: Call, outcome: Ok | None) -> SetState | Inconsistent:
         match call, outcome:
             case Read(), Ok(values=(tuple() as listed,)):
-                outcome = Ok(tuple({value_key(element): element for element in listed}.values()))
+                distinct = {value_key(element): element for element in listed}
+                outcome = Ok(tuple(distinct.values()))
             case _:
                 pass
         return super().step(state, call, outcome)
@@ -120,7 +130,7 @@ class UniqueIds(Model[SetState]):
     independent_keys = True
     initial: SetState = frozenset()
     mutable_initial = set
-    """Returns a first state that ``step`` changes in place, for a replay that never goes back."""
+    """``step`` changes such a state in place, as in ``SetModel``."""
 
     def step(self, state: SetState, call: Call, outcome: Ok | None) -> SetState | Inconsistent:
         if not isinstance(call, GenerateId):
@@ -157,6 +167,8 @@ def _membership_mismatch(element: Scalar, was_found: bool) -> Inconsistent:
 
 
 def _equals_state(answer: Value, state: SetState) -> bool:
+    if answer is None:
+        return not state  # An empty set may be read as nil.
     if not isinstance(answer, tuple) or len(answer) != len(state):
-        return answer is None and not state  # An empty set may be read as nil.
+        return False
     return set(map(value_key, answer)) == state

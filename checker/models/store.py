@@ -31,6 +31,8 @@ StoreState: TypeAlias = tuple[tuple[str, Hashable], ...]
 Values are tagged with their types by the function ``value_key``, so that 1 differs from True.
 """
 
+_ABSENT: Hashable = value_key(None)
+
 
 class KeyValueStore(Model[StoreState]):
     """A store that executes transactions one at a time; each key holds a value or a list.
@@ -40,7 +42,7 @@ class KeyValueStore(Model[StoreState]):
     """
 
     name = "key-value-store"
-    independent_keys = True
+    independent_keys = True  # ``Txn.key`` names the whole store, not a key in it.
     initial: StoreState = ()
 
     def step(self, state: StoreState, call: Call, outcome: Ok | None) -> StoreState | Inconsistent:
@@ -55,8 +57,9 @@ class KeyValueStore(Model[StoreState]):
                     if outcome is None:
                         continue
                     answer = next(answers)
-                    # An absent key may also be read as an empty list.
-                    if value_key(answer) != current and (answer, current) != ((), _ABSENT):
+                    if answer == () and current == _ABSENT:
+                        continue  # An absent key may also be read as an empty list.
+                    if value_key(answer) != current:
                         return Inconsistent(
                             f"{describe_key(micro.key)} held {describe_value_key(current)}, "
                             f"but the transaction read {describe_value(answer)}"
@@ -112,10 +115,8 @@ class MultiRegister(KeyValueStore):
             raise UnknownCall(self.name, call)
 
 
-_ABSENT: Hashable = value_key(None)
-
-
 def _elements(value: Hashable) -> tuple[Hashable, ...]:
+    """Return the elements of a list.  A scalar or nil has none, so an append replaces it."""
     return value if isinstance(value, tuple) and _is_list(value) else ()
 
 

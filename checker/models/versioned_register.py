@@ -87,7 +87,10 @@ def _state_read(outcome: Ok) -> Hashable:
 
 
 def has_versioned_puts(history: History) -> bool:
-    """Return whether reads mostly return ``[value, n + 1]`` where ``[value, n]`` was written."""
+    """Return whether most reads return ``[value, n + 1]`` where ``[value, n]`` was written.
+
+    To require more than half of them is a guess.
+    """
     stored, seen = set(), []
     for op in history.ops:
         match op.call, op.outcome:
