@@ -12,7 +12,7 @@ from collections.abc import Hashable, Iterable, Iterator, Sequence
 from functools import partial
 from heapq import nsmallest
 from itertools import accumulate, chain
-from typing import Any, Final, NamedTuple
+from typing import Any, Final, NamedTuple, TypeAlias
 
 from hearsay.checker.interface.model import Model, ValueModel
 from hearsay.checker.models.register import CasRegister
@@ -44,10 +44,12 @@ IMPOSSIBLE: Final = "impossible-"
 """The beginning of each ``impossible_symptom``."""
 
 _LOSS_MISSES_MIN: Final = 2
-"""It takes this many missed writes to suggest a loss; a single one may be a stale read."""
+"""It takes this many missed writes to suggest a loss, since one may be a stale read; a guess."""
 
 _INITIAL: Final = -1
 """The number that stands for the initial value among the writes of a register."""
+
+_BEFORE_THE_RUN_NS: Final = -1
 
 
 def impossible_symptom(culprit: Op) -> str:
@@ -109,6 +111,10 @@ class MissedWrites:
         return None
 
 
+_Answer: TypeAlias = tuple[Op, int]
+"""An answered operation, and the number of the write whose value it shows."""
+
+
 def _register_misses(key: str, ops: Sequence[Op], model: ValueModel) -> Iterable[MissedWrite]:
     """Return a miss for each value that an answer showed after it had been replaced.
 
@@ -116,45 +122,53 @@ def _register_misses(key: str, ops: Sequence[Op], model: ValueModel) -> Iterable
     begins at 4 s returns 1. That read misses the write of 2. If a still later read returns 2, then
     that write *is seen again*.
     """
-    writes, seen = _writes_and_answers(ops, model)
+    writes, answers = _writes_and_answers(ops, model)
     invoked_ns = [write.invoked for write in writes]
 
     # A write has certainly taken effect once it is acknowledged, or an answer has shown it.
-    written_by_ns: list[int] = [
-        op.completed if isinstance(op.outcome, Ok) else FOREVER for op in writes
-    ]
-    written_by_ns.append(-1)  # This last item, at index ``_INITIAL``, is for the initial value.
-    for op, source in seen:
-        written_by_ns[source] = min(written_by_ns[source], op.completed)
-    last_seen_ns = {source: op.invoked for op, source in seen}
+    written_by_ns: dict[int, int] = {
+        number: op.completed if isinstance(op.outcome, Ok) else FOREVER
+        for number, op in enumerate(writes)
+    }
+    written_by_ns[_INITIAL] = _BEFORE_THE_RUN_NS
+    for op, shown in answers:
+        written_by_ns[shown] = min(written_by_ns[shown], op.completed)
+    last_seen_ns = {shown: op.invoked for op, shown in answers}
 
     # For each write, the time by which it or one that began later had certainly taken effect.
-    replaced_by_ns = list(accumulate([FOREVER, *reversed(written_by_ns[:-1])], min))[::-1]
+    replaced_by_ns = _suffix_minima([written_by_ns[number] for number in range(len(writes))])
 
     misses: dict[int, MissedWrite] = {}
-    for op, old in seen:
-        first_newer = bisect_right(invoked_ns, written_by_ns[old])
+    for op, shown in answers:
+        first_newer = bisect_right(invoked_ns, written_by_ns[shown])
         if replaced_by_ns[first_newer] >= op.invoked:
             continue  # The value may still have been current.
-        if old in misses and misses[old].is_seen_again:
+        if shown in misses and misses[shown].is_seen_again:
             continue
 
         # Keep the first miss of each value, but prefer one whose write is seen again.
         newer = range(first_newer, bisect_right(invoked_ns, op.invoked))
-        missed = [k for k in newer if written_by_ns[k] < op.invoked]
-        is_seen_again = any(last_seen_ns.get(k, -1) > op.completed for k in missed)
-        if is_seen_again or old not in misses:
+        missed = [number for number in newer if written_by_ns[number] < op.invoked]
+        is_seen_again = any(
+            number in last_seen_ns and last_seen_ns[number] > op.completed for number in missed
+        )
+        if is_seen_again or shown not in misses:
             first = missed[0]
-            misses[old] = MissedWrite(key, writes[first], written_by_ns[first], op, is_seen_again)
+            misses[shown] = MissedWrite(key, writes[first], written_by_ns[first], op, is_seen_again)
     return misses.values()
 
 
-def _writes_and_answers(
-    ops: Sequence[Op], model: ValueModel
-) -> tuple[list[Op], list[tuple[Op, int]]]:
+def _suffix_minima(times_ns: Sequence[int]) -> list[int]:
+    """Return the earliest time from each position on: [5, 3, 9] gives [3, 3, 9, FOREVER]."""
+    from_the_end = accumulate([FOREVER, *reversed(times_ns)], min)
+    return list(from_the_end)[::-1]
+
+
+def _writes_and_answers(ops: Sequence[Op], model: ValueModel) -> tuple[list[Op], list[_Answer]]:
     """Return the writes of a register, and each answer with the number of the write that it shows.
 
-    If a value is written more than once, an answer is taken to show its latest write.
+    If a value is written more than once, an answer is taken to show the latest write that began
+    before the answer came.  An answer with a value that nobody wrote is left out.
     """
     writes: list[Op] = []
     numbers_by_value: dict[Hashable, list[int]] = defaultdict(list)
@@ -163,19 +177,22 @@ def _writes_and_answers(
         if value is not None and not isinstance(op.outcome, Failed):
             numbers_by_value[value].append(len(writes))
             writes.append(op)
-    invoked_ns = [write.invoked for write in writes]
+    invoked_ns_of = [write.invoked for write in writes].__getitem__
 
-    seen: list[tuple[Op, int]] = []
+    answers: list[_Answer] = []
     for op in ops:
         value = model.needs(op.call, op.outcome) if isinstance(op.outcome, Ok) else None
         if value is None:
             continue
         numbers = numbers_by_value[value]
-        begun = numbers[: bisect_right(numbers, op.completed, key=invoked_ns.__getitem__)]
-        source = next((k for k in reversed(begun) if writes[k] is not op), _INITIAL)
-        if source != _INITIAL or value == model.initial:
-            seen.append((op, source))
-    return writes, seen
+        begun_count = bisect_right(numbers, op.completed, key=invoked_ns_of)
+        latest_first = reversed(numbers[:begun_count])
+        shown = next((number for number in latest_first if writes[number] is not op), None)
+        if shown is not None:
+            answers.append((op, shown))
+        elif value == model.initial:
+            answers.append((op, _INITIAL))
+    return writes, answers
 
 
 def _collection_misses(key: str, ops: Sequence[Op]) -> Iterator[MissedWrite]:
@@ -203,14 +220,15 @@ def _collection_misses(key: str, ops: Sequence[Op]) -> Iterator[MissedWrite]:
                     if missed_by[element_id].completed < op.invoked:
                         yield miss(element_id, missed_by.pop(element_id), is_seen_again=True)
 
-                absent = added_by_ns.keys() - shown
-                lacking = [
-                    element_id for element_id in absent if added_by_ns[element_id] < op.invoked
+                not_shown = added_by_ns.keys() - shown
+                missed = [
+                    element_id for element_id in not_shown if added_by_ns[element_id] < op.invoked
                 ]
-                for element_id in nsmallest(_LOSS_MISSES_MIN, lacking, key=added_by_ns.__getitem__):
+                # A read may miss thousands of elements, but these few already suggest a loss.
+                for element_id in nsmallest(_LOSS_MISSES_MIN, missed, key=added_by_ns.__getitem__):
                     yield miss(element_id, op, is_seen_again=False)
 
-                missed_by |= dict.fromkeys(lacking - missed_by.keys(), op)
+                missed_by |= dict.fromkeys(missed - missed_by.keys(), op)
                 added_by_ns |= dict.fromkeys(shown - added_by_ns.keys(), op.completed)
             case _:
                 pass

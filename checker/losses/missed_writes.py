@@ -11,6 +11,7 @@ from __future__ import annotations
 from collections import defaultdict
 from collections.abc import Collection, Hashable, Iterator, Sequence
 from dataclasses import replace
+from enum import Enum
 from operator import attrgetter
 from typing import Final, NamedTuple, TypeAlias
 
@@ -45,7 +46,13 @@ LASTING_LOSS: Final = "lasting-loss"
 MISSED_WRITE: Final = "missed-write"
 
 _PROOF_OPS_MAX: Final = 3
-"""The proof of a missed write has at most this many operations."""
+"""The proof of a missed write has at most this many operations, so a longer one is less clear."""
+
+_SHORTEST_CYCLE: Final = 2
+"""A cycle of only this many transactions is as easy to follow as a missed write."""
+
+_FROM_SEARCH: Final = "nonlinearizable"
+"""The kind of anomaly that the checker of linearizability reports, whichever algorithm it used."""
 
 _DIRTY_READS: Final = ("G1a", "G1b", "dirty-update")
 _KNOWN_STEPS: Final = frozenset({Read, Write, CompareAndSet, Append, Add})
@@ -76,21 +83,30 @@ def accesses_of(op: Op) -> Iterator[Access]:
     if isinstance(op.outcome, Failed) or not _KNOWN_STEPS.issuperset(map(type, steps)):
         return
 
-    answers = list(reversed(op.outcome.values)) if isinstance(op.outcome, Ok) else []
+    answers = list(op.outcome.values) if isinstance(op.outcome, Ok) else []
     for step in steps:
         key = full_key(op, step.key)
         match step:
             case Read() if answers:
-                yield Access(op, key, answers.pop())
+                yield Access(op, key, answers.pop(0))
             case Write() | Add() | Append():
                 yield Access(op, key, written_value(step), is_write=True, is_element=step.only_adds)
             case CompareAndSet(expected=expected, replacement=replacement):
                 if answers and answers[0] != UNREPORTED:
                     yield Access(op, key, answers[0])
+                # A call without an answer may have swapped.
                 if not answers or strict_equal(answers[0], expected):
                     yield Access(op, key, replacement, is_write=True)
             case _:
                 pass
+
+
+class _MissKind(Enum):
+    """What later reads show of a missed write; the value is the title of the anomaly."""
+
+    LOST = "Lost write"  # The final reads lack it too.
+    STALE = "Stale read"  # It came back.
+    UNDECIDED = "Missed write"
 
 
 class Miss(NamedTuple):
@@ -98,6 +114,8 @@ class Miss(NamedTuple):
 
     ``sources`` are the writes of the older value that the read of a register returned.
     ``witness`` is the read that shows a write of unknown outcome to be committed.
+
+    ``write`` may also be an increment, but only if the checker of lost writes made the ``Miss``.
     """
 
     write: Access
@@ -105,48 +123,39 @@ class Miss(NamedTuple):
     sources: tuple[Op, ...] = ()
     witness: Op | None = None
 
-    def is_ended_by(self, later: Access) -> bool:
+    def write_reappears_in(self, later: Access) -> bool:
         """Return whether the read ``later`` shows the write."""
         return fast_value_key(self.write.value) in identities_of(elements_of(later.value))
 
     def lasts_through(self, later: Sequence[Access]) -> bool:
         """Return whether no ``later`` read shows the write, and the last one misses it alike."""
         is_alike = self.write.is_element or strict_equal(later[-1].value, self.read.value)
-        return is_alike and not any(map(self.is_ended_by, later))
+        return is_alike and not any(map(self.write_reappears_in, later))
 
-    def anomaly(self, *, is_lost: bool, is_stale: bool = False) -> Anomaly:
-        """Describe the miss.
-
-        The write ``is_lost`` if the final reads lack it too, and ``is_stale`` if it came back.
-        """
-        if is_lost:
-            title = "Lost write"
-        elif is_stale:
-            title = "Stale read"
-        else:
-            title = "Missed write"
-
+    def anomaly(self, kind: _MissKind) -> Anomaly:
+        """Describe the miss."""
+        is_lost = kind is _MissKind.LOST
         write, read = self.write.op, self.read.op
         key = describe_key(self.write.key)
         key = f"key {key}" if key.isdecimal() else key  # A number would look like a value.
         value = describe_value(self.write.value)
-        clock = time_formatter_for((self.witness or write, read))
+        confirming_op = self.witness or write
+        clock = time_formatter_for((confirming_op, read))
         reader = "the same process" if read.process == write.process else f"process {read.process}"
         verb, seen = self._verb_and_answer()
 
-        proof = self.witness or write
         how = "which was acknowledged"
         if self.witness is not None:
-            how = f"in a call whose effect process {proof.process} saw"
+            how = f"in a call whose effect process {confirming_op.process} saw"
         return Anomaly(
             LASTING_LOSS if is_lost else MISSED_WRITE,
             f"process {write.process} {verb} {value} to {key}, {how} at"
-            f" {clock(proof.completed)}, but {reader} read {seen} at"
+            f" {clock(confirming_op.completed)}, but {reader} read {seen} at"
             f" {clock(read.completed)}, in a call that began afterwards",
-            ops=(*self.sources, write, proof, read),
+            ops=(*self.sources, write, confirming_op, read),
             severity=Severity.LOSS if is_lost else Severity.WRONG_ANSWER,
             source="Jepsen, final reads" if is_lost else "Herlihy & Wing 1990",
-            headline=f"{title} on {key}: process {write.process}"
+            headline=f"{kind.value} on {key}: process {write.process}"
             f" {verb} {value}, but {reader} later read {seen}",
             culprit=read.index,
             elements=(value,) if self.write.is_element else (),
@@ -165,7 +174,7 @@ class Miss(NamedTuple):
 
     def final_anomaly(self) -> Anomaly:
         """Describe a miss that is wrong only because its read is a final one."""
-        return replace(self.anomaly(is_lost=True), given=being_final(self.read.op))
+        return replace(self.anomaly(_MissKind.LOST), given=being_final(self.read.op))
 
 
 def with_short_proof(
@@ -178,48 +187,63 @@ def with_short_proof(
         in_real_time: True if every read must see what was acknowledged before it began.  The first
             read that misses a write then proves it, and otherwise only a final read does.
     """
-    first = min(
+    headline = min(
         verdict.anomalies,
         key=lambda anomaly: by_importance(replace(anomaly, at=visible_at(anomaly, history))),
     )
-    proof = _clearer_proof(first, history, lost, in_real_time=in_real_time)
+    proof = _clearer_proof(headline, history, lost, in_real_time=in_real_time)
     if proof is None:
         return verdict
-    return with_proof(verdict, _sorted_before(proof, first, history), first)
+    return with_proof(verdict, _sorted_before(proof, headline, history), headline)
 
 
 def _clearer_proof(
-    first: Anomaly, history: History, lost: Sequence[Miss], *, in_real_time: bool
+    headline: Anomaly, history: History, lost: Sequence[Miss], *, in_real_time: bool
 ) -> Anomaly | None:
-    """Return a missed write that explains the violation better than the headline ``first``.
-
-    Return ``None`` to keep ``first``. An anomaly ``has_legend`` if it lists transactions as T1, T2
-    and so on, and its ``given`` says what it assumes besides the operations that it shows.
-    """
-    # This kind comes from the checker of linearizability, whichever algorithm it used.
-    is_from_search = first.kind == "nonlinearizable"
-    has_few_ops = 0 < len(first.evidence) <= _PROOF_OPS_MAX
-    is_long = not has_few_ops or (is_from_search and bool(first.given))
-    # An anomaly between transactions, such as a cycle, may be a mere consequence of a loss.
-    may_be_consequence = (
-        first.has_legend and len(first.evidence) > 1 and first.kind not in _DIRTY_READS
-    )
-
+    """Return a missed write that explains the violation better than ``headline``, or ``None``."""
     if in_real_time:
         # Nobody knows which increments a low sum lacks, so a proof must not name one.
         lost = [miss for miss in lost if not isinstance(miss.write.op.call, Increment)]
-    if lost and (is_long or may_be_consequence or is_from_search):
+    if lost and _loss_is_clearer_than(headline):
         return _proof_of_loss(history, lost, in_real_time=in_real_time)
+    if in_real_time and _any_miss_is_clearer_than(headline):
+        return _proof_of_miss(history, headline.severity)
+    return None
 
-    # No write is lost for good, but a read may have missed one for a while.
-    is_unclear = is_long or (may_be_consequence and len(first.evidence) > 2)
-    if not in_real_time or not is_unclear:
-        return None
+
+def _loss_is_clearer_than(headline: Anomaly) -> bool:
+    if headline.kind == _FROM_SEARCH:
+        return True
+    return not _is_short_proof(headline) or _may_follow_from_a_miss(headline)
+
+
+def _any_miss_is_clearer_than(headline: Anomaly) -> bool:
+    if not _is_short_proof(headline):
+        return True
+    return _may_follow_from_a_miss(headline) and len(headline.evidence) > _SHORTEST_CYCLE
+
+
+def _is_short_proof(anomaly: Anomaly) -> bool:
+    """Return whether ``anomaly`` proves itself with a few operations."""
+    if anomaly.kind == _FROM_SEARCH and anomaly.given:
+        return False  # It also rests on answers that it does not show.
+    return 0 < len(anomaly.evidence) <= _PROOF_OPS_MAX
+
+
+def _may_follow_from_a_miss(anomaly: Anomaly) -> bool:
+    """Return whether ``anomaly`` is between transactions, as a cycle is, but no dirty read."""
+    is_between_txns = anomaly.has_legend and len(anomaly.evidence) > 1
+    return is_between_txns and anomaly.kind not in _DIRTY_READS
+
+
+def _proof_of_miss(history: History, severity: Severity) -> Anomaly | None:
+    """Return the first read that missed a write, if only for a while."""
     miss = _first_miss(history)
     if miss is None:
         return None
-    is_stale = any(map(miss.is_ended_by, _later_reads(miss, history)))
-    return replace(miss.anomaly(is_lost=False, is_stale=is_stale), severity=first.severity)
+    reappears = any(map(miss.write_reappears_in, _later_reads(miss, history)))
+    anomaly = miss.anomaly(_MissKind.STALE if reappears else _MissKind.UNDECIDED)
+    return replace(anomaly, severity=severity)
 
 
 def _proof_of_loss(history: History, lost: Sequence[Miss], *, in_real_time: bool) -> Anomaly:
@@ -229,33 +253,35 @@ def _proof_of_loss(history: History, lost: Sequence[Miss], *, in_real_time: bool
         earliest = _first_miss(history, among)
         # A write may be missed by a stale read, come back, and be lost only later.
         if earliest and earliest.lasts_through(list(_later_reads(earliest, history))):
-            return earliest.anomaly(is_lost=True)
+            return earliest.anomaly(_MissKind.LOST)
     return lost[0].final_anomaly()
 
 
-def _sorted_before(proof: Anomaly, first: Anomaly, history: History) -> Anomaly:
-    """Return ``proof`` with a time by which it is sorted before ``first``, if it needs one.
+def _sorted_before(proof: Anomaly, headline: Anomaly, history: History) -> Anomaly:
+    """Return ``proof`` with a time by which it is sorted before ``headline``, if it needs one.
 
     Equally severe anomalies are sorted by time.  So the proof takes a time just before that of
-    ``first``, but is still shown at its own read.
+    ``headline``, but is still shown at its own read.
     """
     seen_ns = visible_at(proof, history) or 0
-    first_ns = visible_at(first, history)
-    if first_ns is None or seen_ns < first_ns or proof.severity is not first.severity:
+    headline_ns = visible_at(headline, history)
+    if headline_ns is None or seen_ns < headline_ns or proof.severity is not headline.severity:
         return proof
     began_ns = history.op(proof.evidence[0]).invoked
     span = AnomalySpan(at_ns=seen_ns, began_ns=began_ns, ended_ns=seen_ns)
-    return replace(proof, at=first_ns - 1, until=seen_ns, span=span)
+    return replace(proof, at=headline_ns - 1, until=seen_ns, span=span)
 
 
-def with_proof(verdict: Invalid, proof: Anomaly, first: Anomaly) -> Invalid:
-    """Put ``proof`` before the anomalies of ``verdict``, of which ``first`` was the headline."""
-    if first.kind == "nonlinearizable":
+def with_proof(verdict: Invalid, proof: Anomaly, headline: Anomaly) -> Invalid:
+    """Put ``proof`` before the anomalies of ``verdict``, whose first one was ``headline``."""
+    if headline.kind == _FROM_SEARCH:
         # A signature must not depend on which proof was found.  But a loss must not pass for
-        # another bug, such as a stale read, or it would be hidden if that one is known.
-        is_other = proof.severity is Severity.LOSS and not first.symptom.startswith(IMPOSSIBLE)
-        symptom = LOST_WRITE if is_other else first.symptom
-        proof = replace(proof, kind=first.kind, symptom=symptom, source=first.source)
+        # another bug, such as a stale read, or it would be hidden if that one is known.  A symptom
+        # such as "impossible-read" names no other bug, so it stays.
+        is_loss = proof.severity is Severity.LOSS
+        keeps_symptom = not is_loss or headline.symptom.startswith(IMPOSSIBLE)
+        symptom = headline.symptom if keeps_symptom else LOST_WRITE
+        proof = replace(proof, kind=headline.kind, symptom=symptom, source=headline.source)
     return replace(verdict, anomalies=(proof, *verdict.anomalies))
 
 
@@ -347,14 +373,15 @@ class _Register(Struct, frozen=True):
         """Find the first read of a value that one of the ``acknowledged`` writes had replaced."""
         pending = list(reversed(acknowledged))
         latest: Access | None = None  # Of the writes that are over, the one that began last.
-        replaced_by: dict[Hashable, Access] = {}  # For a value, a write whose call had read it.
+        # For each value, a write that is over, and whose own call had read that value first.
+        overwriter_of: dict[Hashable, Access] = {}
         for read in self.reads.values():
             while pending and pending[-1].op.completed < read.op.invoked:
                 write = pending.pop()
                 if latest is None or latest.op.invoked <= write.op.invoked:
                     latest = write
                 if (older := self.reads.get(write.op.index)) is not None:
-                    replaced_by[fast_value_key(older.value)] = write
+                    overwriter_of[fast_value_key(older.value)] = write
             if latest is None:
                 continue
 
@@ -362,15 +389,17 @@ class _Register(Struct, frozen=True):
             sources = self.writers.get(value_id, [])
             is_initial = read.value is None or strict_equal(read.value, self.initial)
             if is_initial and not sources:
-                return Miss(latest, read)
+                return Miss(latest, read)  # It read the initial value, although a write was over.
             if is_initial or len(sources) != 1:
                 continue  # Without a single origin, the age of the value is unknown.
 
             source = sources[0]
             if source.completed < latest.op.invoked:
+                # write(1) ended before write(2) began, and the read returned 1.
                 return Miss(latest, read, sources=(source,))
-            if value_id in replaced_by and replaced_by[value_id].op is not source:
-                return Miss(replaced_by[value_id], read, sources=(source,))
+            if value_id in overwriter_of and overwriter_of[value_id].op is not source:
+                # cas(1, 2) was over, so 1 is older than 2 even if it overlapped with write(1).
+                return Miss(overwriter_of[value_id], read, sources=(source,))
         return None
 
 
@@ -383,11 +412,13 @@ class LostAddition(NamedTuple):
 
 
 def lost_addition(history: History, anomaly: Anomaly) -> LostAddition | None:
-    """Return the element that ``anomaly`` says is missing from a set at some node, if it does."""
+    """Return the element that ``anomaly`` says one node added to a set, and another lacks."""
     ops = [history.op(index) for index in anomaly.evidence if index < len(history.ops)]
     match anomaly.kind, ops:
         case "lost-element" | "stale-read", [Op(call=Add(element=element)) as add, *_, read]:
-            is_elsewhere = isinstance(read.call, Read) and read.node not in ("", add.node)
-            return LostAddition(element, add, read) if is_elsewhere else None
+            is_at_other_node = bool(read.node) and read.node != add.node
+            if isinstance(read.call, Read) and is_at_other_node:
+                return LostAddition(element, add, read)
+            return None
         case _:
             return None

@@ -169,17 +169,18 @@ def _count_answers(history: History, notes: Iterable[Note]) -> tuple[int, int]:
 
     # Faults may overlap, so each one counts only the answers after those of the faults before it.
     during = 0
-    covered = 0
+    counted_until = 0  # A position in ``answers_ns``.
     for window in sorted(history.effective_faults, key=lambda window: window.confirmed):
-        first = max(covered, bisect_left(answers_ns, window.confirmed))
-        covered = max(first, bisect_right(answers_ns, window.ended))
-        during += covered - first
+        start_position = max(counted_until, bisect_left(answers_ns, window.confirmed))
+        counted_until = max(start_position, bisect_right(answers_ns, window.ended))
+        during += counted_until - start_position
 
     # A live run notes both the beginning and the end of its main phase; a simulated one neither.
     phase_times = [note.time for note in notes if note.topic == "main-phase"]
     main_end_ns = phase_times[1] if len(phase_times) > 1 else FOREVER
-    served = max(covered, bisect_right(answers_ns, main_end_ns))
-    return during, served - during
+    # A fault may end after the main phase.  Its answers are in ``during``, so the total needs them.
+    answer_count = max(counted_until, bisect_right(answers_ns, main_end_ns))
+    return during, answer_count - during
 
 
 def no_failover_warning(kinds: Iterable[str]) -> str:

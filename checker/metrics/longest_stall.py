@@ -45,12 +45,7 @@ def longest_stall(events: Sequence[Event], history: History) -> LongestStall:
     if not writes:
         return LongestStall()
 
-    # No writes are made while the cluster is healed and read, so that time counts only if the
-    # system goes on failing calls afterwards.
-    notes = (event for event in events if isinstance(event, Note) and event.topic == "healing")
-    healing_ns = next((note.time for note in notes), history.ops[-1].invoked)
-    until_ns = max(_failing_until_ns(ops, healing_ns) for ops in (history.ops, writes))
-
+    until_ns = _end_of_measurement_ns(events, history, writes)
     successes_ns = [time_ns for time_ns in ok_completion_times(writes) if time_ns < until_ns]
     gaps = pairwise((writes[0].invoked, *successes_ns, until_ns))
     began_ns, ended_ns = max(gaps, key=lambda gap: gap[1] - gap[0])
@@ -63,10 +58,22 @@ def longest_stall(events: Sequence[Event], history: History) -> LongestStall:
     return LongestStall(max(0, ended_ns - began_ns), tuple(faults))
 
 
-def _failing_until_ns(ops: Sequence[Op], healing_ns: int) -> int:
-    """Return until when ``ops`` failed after healing; ``healing_ns`` if one succeeded at once."""
-    later = [op for op in ops if op.invoked >= healing_ns]
-    if not later:
-        return healing_ns
-    until_ns = min(ok_completion_times(later), default=later[-1].invoked)
-    return until_ns if until_ns - later[0].invoked > STALL_MIN_NS else healing_ns
+def _end_of_measurement_ns(events: Sequence[Event], history: History, writes: Sequence[Op]) -> int:
+    """Return the time until which a lack of successful writes counts as a stall.
+
+    That is normally when healing begins, because no writes are made while the cluster is healed and
+    read.  But if the calls after that go on failing, or only the writes among them, the stall lasts
+    until they succeed.
+    """
+    notes = (event for event in events if isinstance(event, Note) and event.topic == "healing")
+    healing_ns = next((note.time for note in notes), history.ops[-1].invoked)
+
+    end_ns: int = healing_ns
+    for ops in (history.ops, writes):
+        later = [op for op in ops if op.invoked >= healing_ns]
+        if not later:
+            continue
+        failing_until_ns = min(ok_completion_times(later), default=later[-1].invoked)
+        if failing_until_ns - later[0].invoked > STALL_MIN_NS:
+            end_ns = max(end_ns, failing_until_ns)
+    return end_ns

@@ -14,7 +14,7 @@ from hearsay.histories.history import History
 from hearsay.histories.op import FOREVER
 
 UNAVAILABLE_AFTER: Final = Nanos(SECOND // 2)
-"""A period without answers is reported as unavailability only if it is longer than this."""
+"""A period without answers counts as unavailability only if it is longer than this; a guess."""
 
 _OK, _FAILED, _UNKNOWN = range(len(OUTCOMES))
 _Outcomes: TypeAlias = np.ndarray[tuple[int], np.dtype[np.uint8]]

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Mapping
 from dataclasses import dataclass, field, replace
+from enum import Enum, auto
 from itertools import islice, product
 from typing import Final, NamedTuple
 
@@ -26,9 +27,9 @@ from hearsay.histories.initial_candidates import InitialCandidates, initial_cand
 from hearsay.histories.initial_state import external_steps, with_initial_state
 
 _TRIES_MAX: Final = 100
-"""The most initial states that are tried, besides one more for each key."""
+"""The most initial states that are tried, besides one more for each key; a guess."""
 _COMBINATIONS_MAX: Final = 10_000
-"""The most combinations of values that are looked through for one that is not yet refuted."""
+"""The most combinations of values that are searched for one that is not yet refuted; a guess."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -74,10 +75,11 @@ class AnyInitialStateChecker(Checker):
                     return verdict
                 break
 
-            # ``refute`` also chooses the initial state for the next try.
-            if proven := search.refute(verdict.anomalies, history):
-                return verdict if proven == verdict.anomalies else Invalid(proven)
-            if search.is_stuck or budget.deadline():
+            unavoidable, is_stuck = search.advance(verdict.anomalies, history)
+            if unavoidable:
+                # The verdict's note and counts hold only if all of its anomalies remain.
+                return verdict if unavoidable == verdict.anomalies else Invalid(unavoidable)
+            if is_stuck or budget.deadline():
                 break
 
         return Inconclusive(
@@ -97,16 +99,16 @@ def _candidate_states(
             return _lowest_counter_values(history)
         case WeakerChecker(condition=condition):
             in_real_time = condition in (Condition.REGULAR, Condition.SAFE)
-            may_garble = condition is Condition.SAFE
+            allows_garbage_reads = condition is Condition.SAFE
         case TransactionChecker(models=models, workload=workload):
             in_real_time = "strict-serializable" in models
-            may_garble = not WORKLOADS[workload].has_all_writes
+            allows_garbage_reads = not WORKLOADS[workload].has_all_writes
         case _:
             in_real_time = not isinstance(checker, CausalChecker | SessionChecker)
-            may_garble = False
+            allows_garbage_reads = False
 
     possible = initial_candidates(
-        history, functions, in_real_time=in_real_time, allows_garbage_reads=may_garble
+        history, functions, in_real_time=in_real_time, allows_garbage_reads=allows_garbage_reads
     )
     if isinstance(checker, TotalQueueChecker):  # It ignores order, and more elements never help.
         return {
@@ -134,10 +136,37 @@ def _lowest_counter_values(history: History) -> dict[str, InitialCandidates]:
 
 
 class _Refutation(NamedTuple):
-    """A ``choice`` of values for some keys that cannot hold together, as ``proof`` shows."""
+    """Initial values for some keys that cannot hold together, as ``proof`` shows.
+
+    ``choice`` has the position of each key's value among its candidates.
+    """
 
     choice: dict[str, int]
     proof: Anomaly
+
+    def rules_out(self, other: dict[str, int]) -> bool:
+        """Return whether the choice ``other`` includes the refuted one."""
+        return self.choice.items() <= other.items()
+
+
+class _Outcome(Enum):
+    """The result of looking for values that are not yet refuted."""
+
+    CHOSEN = auto()
+    ALL_REFUTED = auto()
+    GAVE_UP = auto()
+
+
+class _Advance(NamedTuple):
+    """What is left after a refuted initial state.
+
+    Attributes:
+        unavoidable: The anomalies that no initial state can avoid.
+        is_stuck: True if some keys have no values left, although that proves nothing.
+    """
+
+    unavoidable: tuple[Anomaly, ...]
+    is_stuck: bool
 
 
 @dataclass(slots=True)
@@ -152,13 +181,11 @@ class _InitialStateSearch:
         candidates: The values to choose from, by key.
         chosen: The position of each key's present value among the possible ones.
         refuted: Choices for some keys that cannot hold together, each with its proof.
-        is_stuck: True if some keys have no values left, although that proves nothing.
     """
 
     candidates: Mapping[str, InitialCandidates]
     chosen: dict[str, int] = field(init=False)
     refuted: list[_Refutation] = field(default_factory=list)
-    is_stuck: bool = False
 
     def __post_init__(self) -> None:
         self.chosen = dict.fromkeys(self.candidates, 0)
@@ -167,39 +194,44 @@ class _InitialStateSearch:
         """Return the initial state to try next."""
         return {key: self.candidates[key].values[at] for key, at in self.chosen.items()}
 
-    def refute(self, anomalies: Iterable[Anomaly], history: History) -> tuple[Anomaly, ...]:
-        """Choose values that avoid these anomalies; return those that no values can avoid."""
+    def advance(self, anomalies: Iterable[Anomaly], history: History) -> _Advance:
+        """Record the anomalies of the present initial state, and choose one that may avoid them."""
         new = [
             _Refutation(self._choices_behind(anomaly, history), anomaly) for anomaly in anomalies
         ]
         self.refuted += new
 
-        proofs = map(self._avoid, new)
-        return tuple(dict.fromkeys(proof for proof in proofs if proof is not None))
+        unavoidable = []
+        is_stuck = False
+        for refutation in new:
+            if not refutation.choice:
+                unavoidable.append(refutation.proof)  # It holds in every initial state.
+                continue
+            keys = self._connected_keys(refutation.choice)
+            related = [known for known in self.refuted if known.choice.keys() & keys]
+            outcome = self._choose_other_values(keys, related)
+            if outcome is _Outcome.ALL_REFUTED:
+                unavoidable.append(related[0].proof)
+            elif outcome is _Outcome.GAVE_UP:
+                is_stuck = True
+        return _Advance(tuple(dict.fromkeys(unavoidable)), is_stuck)
 
-    def _avoid(self, refutation: _Refutation) -> Anomaly | None:
-        """Choose other values for the keys of ``refutation``; return a proof if all are refuted."""
-        keys = self._connected_keys(refutation.choice)
-        ruled_out = [known for known in self.refuted if known.choice.keys() & keys]
-        if not ruled_out:
-            return refutation.proof  # It rests on no choice, so it holds in every initial state.
-
+    def _choose_other_values(self, keys: list[str], refutations: list[_Refutation]) -> _Outcome:
+        """Choose values for ``keys`` that none of the ``refutations`` rules out."""
         combinations = product(*(range(len(self.candidates[key].values)) for key in keys))
         for positions in islice(combinations, _COMBINATIONS_MAX):
             other = dict(zip(keys, positions, strict=True))
-            if not any(known.choice.items() <= other.items() for known in ruled_out):
+            if not any(refutation.rules_out(other) for refutation in refutations):
                 self.chosen |= other
-                return None
+                return _Outcome.CHOSEN
 
         has_all_candidates = all(self.candidates[key].is_complete for key in keys)
         has_tried_all = next(combinations, None) is None
-        if has_all_candidates and has_tried_all:
-            return ruled_out[0].proof
-        self.is_stuck = True
-        return None
+        return _Outcome.ALL_REFUTED if has_all_candidates and has_tried_all else _Outcome.GAVE_UP
 
     def _choices_behind(self, anomaly: Anomaly, history: History) -> dict[str, int]:
         """Return the choices that ``anomaly`` rests on; a key without alternatives is no choice."""
+        # An anomaly that names no operations may rest on any key.
         ops = [history.op(index) for index in anomaly.evidence] or history.ops
         keys = (key for op in ops for key in keys_of(op.call) if key in self.candidates)
         return {

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections import defaultdict
-from collections.abc import Container, Iterable, Iterator, Sequence
+from collections.abc import Collection, Container, Hashable, Iterable, Iterator, Sequence
 
 from hearsay.checker.by_workload.counter import is_impossible_sum
 from hearsay.checker.interface.observations import elements_of
@@ -43,35 +43,38 @@ def unwritten_values(
     With ``in_real_time``, a write counts only if it began before the value was seen.
     """
     writes: dict[str, list[tuple[Op, Call | MicroOp]]] = defaultdict(list)
-    kinds: set[type] = set()
+    write_types: set[type] = set()
     for op in history.ops:
         for call in _writes_of(op):
             writes[call.key].append((op, call))
-            kinds.add(type(call))
+            write_types.add(type(call))
     first_answers_ns = _first_answer_times(history)
 
     for op in evidence:
         if not isinstance(op.outcome, Ok):
             continue
         for call, answer in external_steps(op):
-            # Once an answer has shown a counter's sum, no initial value explains a wrong one.
-            if Increment in kinds and op.invoked > first_answers_ns.get(call.key, op.invoked):
-                continue
+            first_answer_ns = first_answers_ns.get(call.key)
+            follows_an_answer = first_answer_ns is not None and op.invoked > first_answer_ns
+            if Increment in write_types and follows_an_answer:
+                continue  # If a counter read 5, its initial value cannot explain a wrong 9 later.
 
             possible_sources = [
                 write
                 for writer, write in writes[call.key]
                 if write is not call and (not in_real_time or writer.invoked <= op.completed)
             ]
-            for value in _unwritten(call, answer, possible_sources, kinds):
+            for value in _unwritten(call, answer, possible_sources, write_types):
                 yield call.key, value
 
 
 def _first_answer_times(history: History) -> dict[str, int]:
     """Return, for each key, when the first answer with a value came."""
     answered = (op for op in history.ops if isinstance(op.outcome, Ok) and op.outcome.values)
-    latest_first = sorted(answered, key=lambda op: -op.completed)
-    return {key_of(op.call): op.completed for op in latest_first}
+    first_ns: dict[str, int] = {}
+    for op in sorted(answered, key=lambda op: op.completed):
+        first_ns.setdefault(key_of(op.call), op.completed)
+    return first_ns
 
 
 def _writes_of(op: Op) -> Iterable[Call | MicroOp]:
@@ -80,44 +83,63 @@ def _writes_of(op: Op) -> Iterable[Call | MicroOp]:
         case Transfer(source=source, target=target, amount=amount), _:
             return Increment(source, -amount), Increment(target, amount)
         case CompareAndSet(expected=expected), Ok(values=(held,)) if held != expected:
-            return ()
+            return ()  # It found another value, so it wrote nothing.
         case _:
             return (step for step, _ in item_steps(op.call, op.outcome) if type(step) is not Read)
 
 
 def _unwritten(
-    call: Call | MicroOp, answer: Value, others: Sequence[Call | MicroOp], kinds: Container[type]
+    call: Call | MicroOp,
+    answer: Value,
+    possible_sources: Sequence[Call | MicroOp],
+    write_types: Container[type],
 ) -> list[Value]:
-    """Return the values that ``call`` found at its key, although none of ``others`` wrote them.
+    """Return the values that ``call`` found at its key, although no possible source wrote them.
 
-    ``kinds`` has the types of the history's calls, which tell a counter or a text from a register.
+    ``write_types`` has the types of all writes, which tell a counter or a text from a register.
     """
     if answer == UNREPORTED:
         return []  # A compare-and-set may answer only that it found some other value.
 
-    written = {value_key(written_value(other)) for other in others if type(other) in WRITTEN_FIELDS}
-    found: Sequence[Value]
-    match call, answer:
-        case Read() | Increment(), int(number) if Increment in kinds:
-            if isinstance(call, Increment):
-                number -= call.by  # This is what the increment found.
-            deltas = [other.by for other in others if isinstance(other, Increment)]
-            return [number] if is_impossible_sum(number, deltas) else []
-        case Read(), str(text) if Append in kinds:
-            found = [_without_pieces(text, map(value_from_key, written))]
-        case Read(), (value, int()) if Put in kinds:  # The answer is a value and its version.
-            found = [value]
-        case Read() | CompareAndSet() | Dequeue(), _ if value_key(answer) not in written:
-            found = elements_of(answer)
-        case Poll(), tuple(records):
-            found = records[1::2]  # Offsets and messages alternate.
-        case (Contains(element=value) | Remove(element=value), True) | (Release(owner=value), _):
-            found = [value]
-        case _:
-            found = []
+    if Increment in write_types and isinstance(call, Read | Increment) and isinstance(answer, int):
+        return _unexplained_sum(call, answer, possible_sources)
 
-    present = (value for value in found if value not in (None, ""))
-    return [value for value in present if value_key(value) not in written]
+    written = {
+        value_key(written_value(source))
+        for source in possible_sources
+        if type(source) in WRITTEN_FIELDS
+    }
+    found = _values_found(call, answer, written, write_types)
+    return [value for value in found if value not in (None, "") and value_key(value) not in written]
+
+
+def _unexplained_sum(
+    call: Read | Increment, answer: int, possible_sources: Sequence[Call | MicroOp]
+) -> list[Value]:
+    """Return the sum that ``call`` found in a counter, if no increments add up to it."""
+    found = answer - call.by if isinstance(call, Increment) else answer
+    deltas = [source.by for source in possible_sources if isinstance(source, Increment)]
+    return [found] if is_impossible_sum(found, deltas) else []
+
+
+def _values_found(
+    call: Call | MicroOp, answer: Value, written: Collection[Hashable], write_types: Container[type]
+) -> Sequence[Value]:
+    """Return the values that ``answer`` shows, given the ``value_key`` of each write."""
+    match call, answer:
+        case Read(), str(text) if Append in write_types:
+            return [_without_pieces(text, map(value_from_key, written))]
+        case Read(), (value, int()) if Put in write_types:  # The answer is a value and its version.
+            return [value]
+        case Read() | CompareAndSet() | Dequeue(), _:
+            # A list that was written as a whole is one value; otherwise look at its elements.
+            return [answer] if value_key(answer) in written else elements_of(answer)
+        case Poll(), tuple(records):
+            return records[1::2]  # Offsets and messages alternate.
+        case (Contains(element=value) | Remove(element=value), True) | (Release(owner=value), _):
+            return [value]
+        case _:
+            return []
 
 
 def _without_pieces(text: str, appended: Iterable[Value]) -> str:

@@ -34,7 +34,8 @@ VerdictT = TypeVar("VerdictT", bound=Verdict | None)
 AFTERMATH_NS: Final = 10 * SECOND
 """A pause of Hearsay may explain a failure for this long after the pause has ended.
 
-The nodes' own time-outs and elections may follow it.
+The nodes' own time-outs and elections may follow it.  The value is a guess.  The driver adds it to
+``Interference.until``.
 """
 
 _ONLY_DELAYS: Final = (InterferenceKind.OVERLOAD, InterferenceKind.BURST, InterferenceKind.CLIENT)
@@ -85,13 +86,13 @@ class Blame:
         return None
 
     def check(
-        self, check: Callable[[History], VerdictT], history: History, *, is_progress: bool
+        self, find_violations: Callable[[History], VerdictT], history: History, *, is_progress: bool
     ) -> VerdictT | Inconclusive:
-        """Return ``check(history)``, unless it finds a violation only because Hearsay interfered.
+        """Return ``find_violations(history)``, unless it finds one only because Hearsay interfered.
 
         ``is_progress`` says that the check demands answers, and does not look at what they say.
         """
-        verdict = check(history)
+        verdict = find_violations(history)
         if not isinstance(verdict, Invalid):
             return verdict
 
@@ -99,14 +100,14 @@ class Blame:
         # checks keep every call: if a read sees a refused write, that is wrong whatever we did.
         if is_progress and (affected := self._affected_calls()):
             unaffected = history.only(op.index for op in history.ops if op.index not in affected)
-            if not isinstance(check(unaffected), Invalid):
+            if not isinstance(find_violations(unaffected), Invalid):
                 return possible_side_effect(verdict.anomalies[0], next(iter(affected.values())))
 
         # Suppose that a write must be visible within 2 s, and that Hearsay pauses for 5 s after it.
         # Nobody knows whether the nodes ran meanwhile, so the violation must also hold with that
         # time cut out.  The calls keep their order, so this removes only violations of time limits.
         pauses = [found for found in self._interferences if found.kind is InterferenceKind.PAUSE]
-        if pauses and not isinstance(check(_without_pauses(history, pauses)), Invalid):
+        if pauses and not isinstance(find_violations(_without_pauses(history, pauses)), Invalid):
             return possible_side_effect(verdict.anomalies[0], pauses[0])
         return verdict
 
@@ -123,8 +124,8 @@ class Blame:
                     affected.setdefault(event.op, interference)
         return affected
 
-    def _during(self, since: Nanos, until: Nanos, node: str = "") -> list[Interference]:
-        """Return the interferences with ``node`` in [since, until]; "" stands for any node."""
+    def _during(self, since: Nanos, until: Nanos, node: str | None = None) -> list[Interference]:
+        """Return the interferences in [since, until]: those with ``node``, if one is given."""
         found = []
         for interference in self._interferences:
             if interference.op is not None:
@@ -149,6 +150,7 @@ def _without_pauses(history: History, pauses: Collection[Interference]) -> Histo
         if time == FOREVER:
             return time
         earlier = (pause for pause in pauses if pause.since < time)
+        # A pause ended at its ``time``; its ``until`` also includes ``AFTERMATH_NS``.
         paused_ns = sum(min(time, pause.time) - pause.since for pause in earlier)
         return Nanos(time - paused_ns)
 

@@ -51,7 +51,7 @@ class Failure(Struct, frozen=True, kw_only=True):
         return tuple(filter(None, (self.headline, self.invariant, self.step)))
 
     @property
-    def broken(self) -> Anomaly:
+    def rule_breaker(self) -> Anomaly:
         """Return the anomaly whose rule is shown."""
         return self.invariant or self.headline
 
@@ -60,10 +60,12 @@ class Failure(Struct, frozen=True, kw_only=True):
         """Return the anomaly whose diagnosis is shown: the one nearest to the first mistake."""
         if self.step is not None:
             return self.step
-        if self.invariant is None or not self.invariant.diagnosis:
-            return self.headline
-        # The answers to clients date a failure better than a poll that found a broken invariant.
-        return self.headline if self.invariant.candidates else self.invariant
+        # An invariant that only a poll found broken may have just a list of candidates.  The
+        # answers to clients then date the failure better.
+        invariant = self.invariant
+        if invariant is not None and _has_definite_cause(invariant):
+            return invariant
+        return self.headline
 
     @property
     def diagnosis(self) -> str:
@@ -71,7 +73,10 @@ class Failure(Struct, frozen=True, kw_only=True):
 
         The last sentence introduces the candidates of ``cause``, if it has any.
         """
-        sentences = _sentences_of(self.cause, is_step=self.cause is self.step)
+        if self.step is not None:
+            sentences = _wrong_step_sentences(self.step)
+        else:
+            sentences = _diagnosis_sentences(self.cause)
         introduction = _introduce_candidates(self.cause)
         kept = _SENTENCES_MAX - 1 if introduction else _SENTENCES_MAX
         return join_sentences(*sentences[:kept], introduction)
@@ -83,7 +88,7 @@ class Failure(Struct, frozen=True, kw_only=True):
         return () if self.step else self.others[:_OTHERS_MAX]
 
     @property
-    def folded(self) -> str:
+    def summary_of_rest(self) -> str:
         """Return one sentence that names the kinds of the remaining ``others``; "" if none."""
         rest = self.others[len(self.told_in_full) :]
         if not rest:
@@ -128,11 +133,19 @@ def rule_of(anomaly: Anomaly) -> str:
 
 def diagnosis_of(anomaly: Anomaly) -> str:
     """Return the whole diagnosis of ``anomaly``, which ends by introducing its candidates."""
-    return join_sentences(*_sentences_of(anomaly, is_step=False), _introduce_candidates(anomaly))
+    return join_sentences(*_diagnosis_sentences(anomaly), _introduce_candidates(anomaly))
+
+
+def _has_definite_cause(anomaly: Anomaly) -> bool:
+    return bool(anomaly.diagnosis) and not anomaly.candidates
 
 
 def _repeats(anomaly: Anomaly, headline: Anomaly) -> bool:
-    """Return whether ``anomaly`` is the checker's own account of what a short proof has shown."""
+    """Return whether ``anomaly`` is the same violation as ``headline``.
+
+    For example, the search for a linearization and the short proof of a stale read may both blame
+    one read.
+    """
     if anomaly.kind != headline.kind:
         return False
     if anomaly.culprit is not None and anomaly.culprit == headline.culprit:
@@ -150,10 +163,16 @@ def _first_wrong_step(
         # Raft's properties say what a wrong step leads to, so only other invariants can name one.
         steps = [anomaly for anomaly in rest if anomaly.severity is Severity.INVARIANT]
 
-    # A diagnosis may have moved ``at`` to the cause; ``until`` then says when the anomaly showed.
-    shown_ns = min(shown.until or shown.at or 0 for shown in (headline, invariant) if shown)
-    earlier = (step for step in steps if step is not invariant and (step.at or 0) <= shown_ns)
+    first_visible_ns = min(_visible_ns(shown) for shown in (headline, invariant) if shown)
+    earlier = (
+        step for step in steps if step is not invariant and (step.at or 0) <= first_visible_ns
+    )
     return min(earlier, key=by_time, default=None)
+
+
+def _visible_ns(anomaly: Anomaly) -> int:
+    """Return when ``anomaly`` showed, even if a diagnosis has moved its ``at``; 0 if unknown."""
+    return anomaly.until or anomaly.at or 0
 
 
 def _short_name(anomaly: Anomaly) -> str:
@@ -162,22 +181,43 @@ def _short_name(anomaly: Anomaly) -> str:
     return name_of_kind(anomaly.kind)
 
 
-def _sentences_of(anomaly: Anomaly, *, is_step: bool) -> list[str]:
+def _diagnosis_sentences(anomaly: Anomaly) -> list[str]:
     """Return the cause of ``anomaly``, with the rule that the cause breaks if that is another.
 
-    If ``is_step``, the anomaly is itself the cause of a worse one.
+    For example: ["n0 voted twice", "but a node may vote only once"].
     """
-    first, *others = anomaly.diagnosis.split(". ")
-    rule = anomaly.rule if anomaly.rule != rule_of(anomaly) else ""
-    if is_step:
-        # n1 commits too much, but its diagnosis names a rule that n0 broke in misleading it.
-        has_deeper_cause = first and rule and anomaly.severity is not Severity.WRONG_STEP
-        if not has_deeper_cause:
-            first, others = anomaly.explanation, [first, *others]
-        first = f"the first wrong step: {first}"
-        rule = anomaly.rule or rule_of(anomaly)
+    cause, *details = anomaly.diagnosis.split(". ")
+    return _sentences(cause, _rule_of_diagnosis(anomaly), details)
 
-    sentences = (*first.split(". "), f"but {rule}" if rule else "", *others)
+
+def _wrong_step_sentences(anomaly: Anomaly) -> list[str]:
+    """Tell ``anomaly`` as the cause of a worse one.
+
+    For example: ["the first wrong step: n0 voted twice", "but a node may vote only once"].
+    """
+    details = anomaly.diagnosis.split(". ")
+    step = details.pop(0) if _diagnosis_names_earlier_mistake(anomaly) else anomaly.explanation
+    return _sentences(f"the first wrong step: {step}", anomaly.rule or rule_of(anomaly), details)
+
+
+def _diagnosis_names_earlier_mistake(anomaly: Anomaly) -> bool:
+    """Return whether the first wrong step is the one in the diagnosis, and not ``anomaly`` itself.
+
+    For example, n1 commits too much, but its diagnosis names a rule that n0 broke in misleading it.
+    """
+    if anomaly.severity is Severity.WRONG_STEP:
+        return False
+    cause, *_ = anomaly.diagnosis.split(". ")
+    return bool(cause and _rule_of_diagnosis(anomaly))
+
+
+def _rule_of_diagnosis(anomaly: Anomaly) -> str:
+    """Return the rule that the diagnosis names, or "" if that is shown anyway."""
+    return anomaly.rule if anomaly.rule != rule_of(anomaly) else ""
+
+
+def _sentences(cause: str, rule: str, details: list[str]) -> list[str]:
+    sentences = (*cause.split(". "), f"but {rule}" if rule else "", *details)
     return [sentence for sentence in sentences if sentence]
 
 

@@ -85,7 +85,8 @@ class Anomaly:
             set it, ``with_anomaly_times`` does; it stays ``None`` if the time is unknown.
         since: The time at which the events that led to it began, if that is known.
         until: The time at which it became visible, if a diagnosis has changed the field ``at`` to
-            the time of the cause.
+            the time of the cause.  For example, a vote at 3 s leads to a lost write at 9 s.  At
+            first ``at`` is 9 s; after the diagnosis, ``at`` is 3 s and ``until`` is 9 s.
         span: The part of the run to show, if that is not the time around ``at``.  A stall, for
             example, is certain only when a time-out ends, but is shown where it began.
         nodes: The nodes whose events show it.
@@ -93,9 +94,8 @@ class Anomaly:
         culprit: The first operation whose answer cannot be explained.
         order: A valid order of the operations answered before the culprit; a long order is cut down
             to its last operations.
-        given: What the operations of ``evidence`` prove it from, if they do not by themselves: "the
-            answers before them".
-        is_proof: False if nobody has said whether ``evidence`` suffices, as for a user's checker.
+        given: What else the proof needs besides ``evidence``, such as "the answers before them".
+        is_proof: False if ``evidence`` may only point to the anomaly, as with a user's checker.
         cycle: Dependencies that form a cycle, each beginning where the one before it ends.
         elements: The elements of a list or set that are missing or differ, printed. Long answers
             are shown around them; by default, around those that ``evidence`` adds or removes.
@@ -105,7 +105,9 @@ class Anomaly:
     kind: str
     explanation: str
     _: KW_ONLY
-    ops: Any = field(default=UNSET, repr=False)  # An ``InitVar``, which msgspec could not decode.
+    # This is only an argument: ``__post_init__`` moves it into ``evidence``.  It is no ``InitVar``,
+    # because msgspec could not decode that.
+    ops: Any = field(default=UNSET, repr=False)
     symptom: str = ""
     severity: Severity = Severity.WRONG_ANSWER
     source: str = ""
@@ -294,12 +296,17 @@ def with_guarantee(verdict: Verdict, guarantee: str) -> Verdict:
     """Return ``verdict``; if it is valid, with its ``Checker.guarantee`` and how much was seen."""
     if not (isinstance(verdict, Valid) and guarantee):
         return verdict
-    # What nobody read may be lost.
+    # A guarantee may say "no write was {lost}".  If answers were left out, we can only claim that
+    # none was *found* lost.
     lost = "found lost" if verdict.observed.left_out_text else "lost"
-    what = verdict.observed.what
-    noun = re.search(r"\w+s\b", what)  # The note has the whole phrase: "reads that saw a value".
-    seen = format_count_phrase(verdict.observed.used, noun[0] if noun else what)
+    seen = format_count_phrase(verdict.observed.used, _plural_noun(verdict.observed.what))
     return replace(verdict, holds=f"{guarantee.replace('{lost}', lost)} ({seen} checked)")
+
+
+def _plural_noun(phrase: str) -> str:
+    """Return the first word that ends in s, or else ``phrase``: "reads of a key" gives "reads"."""
+    noun = re.search(r"\w+s\b", phrase)
+    return noun[0] if noun else phrase
 
 
 def with_loss(verdict: Verdict, lost: int, acknowledged: int, what: str) -> Verdict:

@@ -115,10 +115,10 @@ def failure_lines(
         lines.append(f"  Broken invariant: {printable(as_sentence(headline_of(invariant)))}")
         lines += _log_lines(invariant)
     lines += _cause_lines(
-        failure.broken, failure.diagnosis, failure.cause.candidates, failure.headline.hint
+        failure.rule_breaker, failure.diagnosis, failure.cause.candidates, failure.headline.hint
     )
 
-    others = filter(None, (*map(headline_of, failure.told_in_full), failure.folded))
+    others = filter(None, (*map(headline_of, failure.told_in_full), failure.summary_of_rest))
     lines += (_elide_middle(f"  Also: {printable(as_sentence(text))}") for text in others)
     # The other anomalies may break weaker isolation levels than the headline does.
     if failure.others and failure.headline.has_legend and overall.note:

@@ -228,7 +228,7 @@ def test_a_folded_violation_of_linearizability_is_named_by_its_symptom() -> None
     failure = told(
         Invalid((LOSS, AUDIT, *(replace(each, explanation=str(each.at)) for each in others)))
     )
-    assert failure.folded.endswith("that step: stale read; not linearizable; crash")
+    assert failure.summary_of_rest.endswith("that step: stale read; not linearizable; crash")
 
 
 @pytest.mark.parametrize(

@@ -112,7 +112,7 @@ def _outline(verdicts: Mapping[str, Verdict], ignored: Collection[Signature]) ->
     if not found:
         return None
     failure = failure_of(Invalid(tuple(sorted(chain(*found.values()), key=by_importance))))
-    broken = failure.broken  # The broken invariant, or else the headline.
+    broken = failure.rule_breaker  # The broken invariant, or else the headline.
     rule = broken.kind if broken.logs or broken.severity is Severity.RAFT_PROPERTY else ""
     return _Outline(next(iter(found)), failure.headline.severity, rule, failure.step is not None)
 

@@ -323,7 +323,7 @@ def test_each_bug_of_the_zoo_keeps_its_headline_and_diagnosis(
         verdict = analyze_run(RunStore(tmp_path), store_run(tmp_path, simulated), Budget()).overall
         assert isinstance(verdict, Invalid), path.stem
         failure = failure_of(verdict)
-        first, rule = failure.headline, rule_of(failure.broken)
+        first, rule = failure.headline, rule_of(failure.rule_breaker)
         nodes = next((anomaly.nodes for anomaly in failure.leading if anomaly.nodes), ())
         assert nodes or first.cycle, path.stem  # No single answer of a cycle is wrong.
         assert first.at is not None, path.stem

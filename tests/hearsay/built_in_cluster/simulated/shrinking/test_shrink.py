@@ -249,7 +249,7 @@ def test_a_shrunk_run_keeps_its_harm_its_two_logs_and_its_cause(
         if not isinstance(verdict := simulated.verdict(Budget()), Invalid):
             return None
         failure = failure_of(verdict)
-        return failure.headline.severity, bool(failure.broken.logs), bool(failure.step)
+        return failure.headline.severity, bool(failure.rule_breaker.logs), bool(failure.step)
 
     runs = (simulate(with_final_reads(option)) for option in options)
     whole = next(run for run in runs if outline(run) == (severity, has_logs, True))
