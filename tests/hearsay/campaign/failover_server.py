@@ -175,6 +175,17 @@ class Node:
         await asyncio.gather(self.watch_leader(), *map(self.greet, self.peers))
 
 
+def write_own_file() -> None:
+    """Write and sync a file in this node's directory.
+
+    If a node wrote only outside of it, Hearsay would report that disk faults cannot reach it.
+    """
+    with Path("pid").open("w") as file:
+        print(os.getpid(), file=file, flush=True)
+        os.fsync(file.fileno())
+
+
 if __name__ == "__main__":
+    write_own_file()
     addresses = dict(argument.split("=") for argument in sys.argv[3:])
     asyncio.run(Node(sys.argv[2], addresses).run(int(sys.argv[1])))

@@ -243,8 +243,9 @@ def test_options_add_to_a_file_and_a_failure_is_reported_once(tmp_path: Path) ->
     failed = hearsay(*arguments, "--bug", "stale-read")
     assert failed.returncode == 1, failed
     signature = "audits: a strong read is confirmed"
-    _, notice, _, headline, *_ = failed.stdout.splitlines()
+    _, notice, _, planted, headline, *_ = failed.stdout.splitlines()
     assert notice.startswith("A run failed. See: hearsay check ")
+    assert planted.startswith("Planted bug: stale-read")
     assert headline.startswith("Invalid: Stale read ")
     for fact in (
         "Invalid: Stale read ",

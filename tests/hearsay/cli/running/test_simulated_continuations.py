@@ -45,7 +45,8 @@ def test_continuations_that_fail_are_counted_and_can_be_repeated(tmp_path: Path)
 
     again = hearsay_here(*shlex.split(command), "--store", tmp_path)
     repeated = RunStore(tmp_path).find("latest-failed")
-    assert f"seed {BAD_SEED}: {again.stdout.splitlines()[0]}" == done.stdout.splitlines()[0]
+    _planted_bug, headline, *_ = again.stdout.splitlines()
+    assert f"seed {BAD_SEED}: {headline}" == done.stdout.splitlines()[0]
     assert repeated.path != failed.path
     assert repeated.journal.read_bytes() == failed.journal.read_bytes()
 
