@@ -67,7 +67,7 @@ class FaultWindow:
 
     @property
     def is_power_loss(self) -> bool:
-        return self.kind.partition(":")[0] == "power"
+        return is_power_loss(self.kind)
 
     @property
     def may_have_disturbed(self) -> bool:
@@ -327,3 +327,7 @@ def _answer_count_error(op: Op, outcome: Ok) -> MalformedHistory:
 
 def _op_error(op: Op, field: str, problem: str) -> MalformedHistory:
     return MalformedHistory(f"op {op.index}: {field} {problem}", field=field, op=op.index)
+
+
+def is_power_loss(fault_kind: str) -> bool:
+    return fault_kind.partition(":")[0] == "power"

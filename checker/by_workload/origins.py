@@ -8,7 +8,7 @@ from typing import Final, NamedTuple
 
 from hearsay.checker.interface.observations import anomaly, elements_of, identities_of
 from hearsay.checker.verdicts.verdict import Anomaly
-from hearsay.histories.calls.call import Add, Append, Failed, Ok, Read, Value, Write
+from hearsay.histories.calls.call import Add, Append, Failed, Ok, Read, Scan, Value, Write
 from hearsay.histories.calls.values import fast_value_key
 from hearsay.histories.final_reads import steps_of
 from hearsay.histories.history import History
@@ -82,12 +82,14 @@ def reads_without_origin(
     """
     writes, reads = _writes_and_reads(history)
     checked = defaultdict[str, set[Hashable]](set)
-    for key, initial in history.initial.contents.items():
-        checked[key].update(identities_of(elements_of(initial)))
+    for initial_key, initial in history.initial.contents.items():
+        checked[initial_key].update(identities_of(elements_of(initial)))
 
     for op, keys in sorted(reads, key=lambda read: read[0].completed):
         assert isinstance(op.outcome, Ok)
         for key, answer in zip(keys, op.outcome.values, strict=True):
+            if key is None:
+                continue
             known = checked[key]
             elements = elements_of(answer)
             for element_id, element in zip(identities_of(elements), elements, strict=True):
@@ -102,18 +104,23 @@ def reads_without_origin(
 
 def _writes_and_reads(
     history: History,
-) -> tuple[dict[tuple[str, Hashable], list[Op]], list[tuple[Op, list[str]]]]:
-    """Return the writes of each (key, value), and each answered read with the keys that it read."""
+) -> tuple[dict[tuple[str, Hashable], list[Op]], list[tuple[Op, list[str | None]]]]:
+    """Return the writes of each (key, value), and each answered read with the keys that it read.
+
+    There is a key for each answer.  That of a scan, whose rows are not looked at, is ``None``.
+    """
     writes: dict[tuple[str, Hashable], list[Op]] = {}
-    reads: list[tuple[Op, list[str]]] = []
+    reads: list[tuple[Op, list[str | None]]] = []
     for op in history.ops:
-        keys = []
+        keys: list[str | None] = []
         for step in steps_of(op.call):
             match step:
                 case Write(value=value) | Add(element=value) | Append(element=value):
                     writes.setdefault((step.key, fast_value_key(value)), []).append(op)
                 case Read():
                     keys.append(step.key)
+                case Scan():
+                    keys.append(None)
                 case _:
                     pass
         if keys and isinstance(op.outcome, Ok):

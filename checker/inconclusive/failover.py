@@ -22,7 +22,7 @@ from hearsay.histories.cluster.connectivity import deposed_side, forces_failover
 from hearsay.histories.cluster.event import Event, FaultBegan, FaultEnded, LagChecked, Note
 from hearsay.histories.cluster.fault_effects import Effect, effects_of
 from hearsay.histories.cluster.roles import Roles
-from hearsay.histories.history import History
+from hearsay.histories.history import History, is_power_loss
 from hearsay.histories.text.formatting import format_count
 
 NEVER_ELECTED: Final = "no leader was ever elected"
@@ -155,8 +155,11 @@ def may_have_unseen_failover(events: Sequence[Event], roles: Roles) -> bool:
 
 
 def _ends_of_effective_faults(events: Sequence[Event]) -> dict[int, FaultEnded]:
+    # A power loss that found no data to drop has "no effect", but it has still ended the process.
+    begins = (event for event in events if isinstance(event, FaultBegan))
+    power_losses = {began.fault for began in begins if is_power_loss(began.kind)}
     ends = (event for event in events if isinstance(event, FaultEnded))
-    return {end.fault: end for end in ends if end.effect is not False}
+    return {end.fault: end for end in ends if end.effect is not False or end.fault in power_losses}
 
 
 def _leader_sightings(events: Sequence[Event]) -> list[FaultBegan | LagChecked]:

@@ -184,7 +184,9 @@ class _NodeTimeline:
                 case Appended() if self._elected is not None:
                     self.leader_appends.setdefault(self._elected.term, []).append(event)
                 case Committed() | SnapshotInstalled():
-                    self._commits.append(event)
+                    # After a restart, a node may commit entries once more.
+                    if not self._commits or event.index > self._commits[-1].index:
+                        self._commits.append(event)
                 case _:
                     pass
             previous_ns = event.at

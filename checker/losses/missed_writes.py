@@ -125,6 +125,8 @@ class Miss(NamedTuple):
 
     def write_reappears_in(self, later: Access) -> bool:
         """Return whether the read ``later`` shows the write."""
+        if not self.write.is_element:
+            return strict_equal(self.write.value, later.value)
         return fast_value_key(self.write.value) in identities_of(elements_of(later.value))
 
     def lasts_through(self, later: Sequence[Access]) -> bool:

@@ -114,7 +114,9 @@ def failure_of(verdict: Invalid) -> Failure:
     step = _first_wrong_step(rest, headline, invariant)
 
     shown = {headline_of(anomaly) for anomaly in (headline, invariant, step) if anomaly}
-    by_text = {headline_of(anomaly): anomaly for anomaly in rest}
+    by_text: dict[str, Anomaly] = {}
+    for anomaly in rest:
+        by_text.setdefault(headline_of(anomaly), anomaly)
     others = tuple(anomaly for text, anomaly in by_text.items() if text not in shown)
     return Failure(headline=headline, invariant=invariant, step=step, others=others)
 

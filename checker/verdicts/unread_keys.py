@@ -20,7 +20,7 @@ from hearsay.histories.calls.call import (
     Send,
     Write,
 )
-from hearsay.histories.final_reads import steps_of
+from hearsay.histories.final_reads import full_key, steps_of
 from hearsay.histories.history import History
 from hearsay.histories.op import FOREVER
 
@@ -40,11 +40,11 @@ def with_unread_keys(verdict: Verdict, history: History) -> Verdict:
         if op.invoked < history.last_reads_from:
             for step in steps:
                 if type(step) in _WRITES and type(op.outcome) is not Failed:
-                    written.add(step.key)
+                    written.add(full_key(op, step.key))
         elif all(isinstance(step, Read | Poll | Dequeue) for step in steps):
             has_final_reads = True
             if isinstance(op.outcome, Ok):
-                read.update(step.key for step in steps)
+                read.update(full_key(op, step.key) for step in steps)
 
     # Some workloads store nothing that could be read at the end.
     count = len(written - read) if has_final_reads else 0

@@ -70,10 +70,12 @@ class RegisterWrites:
         self._by_value: dict[Hashable, list[Op]] = {}
         self._by_process: dict[int, list[Op]] = {}
         ok_writes: list[Op] = []
+        self._writes: list[Op] = []
         for op in ops:
             installed = model.installs(op.call, answer_of(op))
             if installed is None or isinstance(op.outcome, Failed):
                 continue
+            self._writes.append(op)
             self._by_value.setdefault(installed, []).append(op)
             if isinstance(op.outcome, Ok):
                 ok_writes.append(op)
@@ -81,6 +83,8 @@ class RegisterWrites:
         self._starts = [op.invoked for op in ok_writes]
         self._first_to_end = list(accumulate(reversed(ok_writes), partial(min, key=_END)))[::-1]
         """For each of ``_starts``, the write that ends first among those that begin from there."""
+        self._latest_ends = list(accumulate(map(_END, self._writes), max))
+        """For each of ``_writes``, the latest end of that write and those before it."""
 
     def value_seen(self, op: Op) -> Hashable | None:
         return self._model.needs(op.call, op.outcome) if isinstance(op.outcome, Ok) else None
@@ -151,10 +155,12 @@ class RegisterWrites:
 
     def is_concurrent_with_a_write(self, op: Op) -> bool:
         """Return whether some write may have taken effect while ``op`` was going on."""
+        # Leave out the writes that certainly ended before ``op``, or began after it.
+        first = bisect_left(self._latest_ends, op.invoked)
+        stop = bisect_right(self._writes, op.completed, key=attrgetter("invoked"))
         return any(
             write is not op and not precedes(op, write) and not precedes(write, op)
-            for writes in self._by_value.values()
-            for write in writes
+            for write in map(self._writes.__getitem__, range(first, stop))
         )
 
 

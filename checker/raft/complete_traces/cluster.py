@@ -326,9 +326,9 @@ class ClusterMonitor:
         return needs
 
     def _has_election_after_commit(self) -> bool:
-        # If no entry is committed, the empty log stands in, whose commit precedes every election.
-        first_entry = prefix_at(self.committed, 1) if self.committed.index else self.root
-        commit_term = first_entry.commit_term
+        if self.committed.index == 0:
+            return False
+        commit_term = prefix_at(self.committed, 1).commit_term
         return commit_term is not None and any(term > commit_term for term in self.leaders)
 
     def _check_origins(self, violations: Violations) -> None:
@@ -401,17 +401,17 @@ class ClusterMonitor:
         a row lacked a majority, the earliest is reported. Violations that follow from the premature
         commit are attributed to the leader too.
         """
-        leader = commit.ref.node
-        # A member without a complete trace is assumed to have had the entry.
-        untraced_count = sum(member in untraced and member != leader for member in members)
-        needed = len(members) // 2 + 1 - untraced_count
-        if len(self._holders(commit, members)) >= needed:
+        # A follower without a complete trace is assumed to have had the entry.
+        assumed = untraced.intersection(members) - {commit.ref.node}
+
+        def has_majority(commit: TermPrefix) -> bool:
+            return len(assumed.union(self._holders(commit, members))) > len(members) // 2
+
+        if has_majority(commit):
             return
 
         # Go back to the first of the commits in a row that lacked a majority.
-        while earlier := self._previous_commit(commit):
-            if len(self._holders(earlier, members)) >= needed:
-                break
+        while (earlier := self._previous_commit(commit)) and not has_majority(earlier):
             commit = earlier
         self._report_premature_commit(commit, members, violations)
 

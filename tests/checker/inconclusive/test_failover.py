@@ -44,6 +44,11 @@ def test_a_fault_without_effect_is_no_attempt() -> None:
     assert not attempts_in([began, replace(ended, effect=False)])
 
 
+def test_a_power_loss_that_dropped_no_data_has_still_ended_the_leader() -> None:
+    began, ended = fault("power", "n0")
+    assert attempts_in([began, replace(ended, effect=False)])
+
+
 @pytest.mark.parametrize(("kind", "counts"), [("pause", True), ("kill:terminate", False)])
 def test_one_failover_is_enough_but_not_a_handover(kind: str, counts: bool) -> None:
     began, ended = fault(kind, "n0", span=(20, 21), number=1)

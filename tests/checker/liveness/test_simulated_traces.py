@@ -246,6 +246,19 @@ def test_entry_that_a_leader_appends_is_committed_everywhere() -> None:
     assert kinds(narrative, ()) == set()
 
 
+def test_a_commit_counts_although_the_node_learns_less_after_a_restart() -> None:
+    narrative = quiet()
+    narrative["n0"].append(Appended(at=300, index=2, term=1, digest=0))
+    for events in narrative.values():
+        events.append(Committed(at=310, index=2, term=1, leader_term=None))
+    narrative["n2"] += [
+        replace(booted(), at=600),
+        Committed(at=610, index=1, term=1, leader_term=None),
+        Committed(at=620, index=2, term=1, leader_term=None),
+    ]
+    assert kinds(narrative, fault("kill", ("n2",), 500, 600)) == set()
+
+
 def test_a_snapshot_brings_what_it_replaces() -> None:
     narrative = quiet()
     narrative["n0"].append(Appended(at=300, index=1, term=1, digest=0))

@@ -52,6 +52,11 @@ def test_a_fault_holds_until_it_is_undone(start: str, stop: str, kind: str) -> N
     assert faults(*lines, (61, start, None), (71, stop, None)) == [(kind, 11, 45), (kind, 61, 71)]
 
 
+def test_the_stop_at_the_end_of_a_test_does_not_prolong_a_fault_that_has_ended() -> None:
+    lines = ((11, "start", None), (13, "start", None), (21, "stop", None), (23, "stop", None))
+    assert faults(*lines, (71, "stop", None), (73, "stop", None)) == [("nemesis", 11, 23)]
+
+
 def test_faults_may_overlap() -> None:
     lines = ((11, "kill", None), (21, "start-partition", None), (31, "start", None))
     assert faults(*lines, (51, "stop-partition", None)) == [("kill", 11, 31), ("partition", 21, 51)]

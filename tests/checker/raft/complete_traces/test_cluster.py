@@ -108,6 +108,15 @@ def test_a_copy_that_was_stored_in_another_term_is_mentioned(term: int) -> None:
     ]
 
 
+def test_a_follower_with_an_incomplete_trace_counts_only_once() -> None:
+    n0, n1, n2, *others = cluster(5)
+    n1.alter(recovering=True)
+    n2.grant(1, "n0")
+    new_leader(n0, n1, 1)
+    settle(n0, n1)
+    assert "commit rule" in kinds(run_check(n0, n1, n2, *others))
+
+
 def test_a_leader_with_an_incomplete_trace_counts_only_once() -> None:
     n0, n1, n2 = cluster()
     n0.alter(recovering=True)
