@@ -267,7 +267,11 @@ class GossipRaft(Tuning, Replicated, Reconfigurable, Simulated):
         # A process leaves after a time-out, which a dead connection may have caused.  So its
         # successors share new ones.
         has_own_connections = (node.process or 0) < self._first_sharing_process
-        if has_own_connections or self._connections is None or self._connections.has_closed_user:
+        if (
+            has_own_connections
+            or self._connections is None
+            or not self._connections.accepts_new_users
+        ):
             routes = {**node.peers, node.name: _address(node)}
             addresses = {NodeId(member): routes[member] for member in node.members}
             self._connections = Connections(addresses, self._cluster)

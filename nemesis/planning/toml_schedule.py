@@ -140,19 +140,22 @@ def _assignments(stored: Mapping[str, Any]) -> Iterator[str]:
 
 
 def _target_name(target: Mapping[str, Any]) -> Any:
-    """Return what users write for a stored target: a list of nodes, a role, or a stock target."""
+    """Return what users write for a stored target: a list of nodes, a stock target, or a role."""
     if target.get("nodes"):
         return target["nodes"]
-    system_role = target.get("name")
-    if system_role in TARGETS_BY_NAME:  # Without the prefix, it would be read as the stock target.
-        return f"role:{system_role}"
-    return system_role or target["role"]
+    if "name" not in target:
+        return target["role"]  # This is the tag of a stock target, such as "leader".
+
+    # A system may have a role "leader" of its own, which needs a prefix to tell it apart.
+    system_role = target["name"]
+    return f"role:{system_role}" if system_role in TARGETS_BY_NAME else system_role
 
 
 def _format_time(time_ns: int) -> str:
     if time_ns % (SECOND // 1_000):
         return f'"{time_ns} ns"'
-    return f'"{time_ns / SECOND:.3f}'.rstrip("0").rstrip(".") + ' s"'
+    seconds = f"{time_ns / SECOND:.3f}".rstrip("0").rstrip(".")
+    return f'"{seconds} s"'
 
 
 def _limit_trigger(step: TimedFault, healed_ns: int) -> TimedFault:
@@ -176,7 +179,11 @@ class _FaultTable:
 
     def steps(self, nodes: Sequence[NodeId], steps_max: int) -> Iterator[TimedFault]:
         """Yield one step for each repetition of the fault."""
-        when = self._parse_nested("when", "event", Trigger) if "when" in self._table else None
+        when = (
+            self._parse_nested("when", tag="event", union=Trigger)
+            if "when" in self._table
+            else None
+        )
         if when is None and "at" not in self._table:
             raise self._error("at", "is missing; set it to the time at which the fault begins")
         at_ns = self._time_ns("at")
@@ -238,14 +245,16 @@ class _FaultTable:
 
         classes = _by_tag(Fault)
         if name in classes:
-            return self._convert(self._table, classes[name], "", _STEP_KEYS)
-        default = self._first_fault(name)
-        return self._convert(
-            self._table, type(default), "", _STEP_KEYS, msgspec.to_builtins(default)
-        )
+            return self._convert(self._table, classes[name], other_keys=_STEP_KEYS)
+        template = self._template_of_variant(name)
+        defaults = msgspec.to_builtins(template)
+        return self._convert(self._table, type(template), other_keys=_STEP_KEYS, defaults=defaults)
 
-    def _first_fault(self, name: str) -> Fault:
-        """Return the fault whose fields are the defaults of a name without a class of its own."""
+    def _template_of_variant(self, name: str) -> Fault:
+        """Return the fault that a variant such as "kill:terminate", or a system's fault, means.
+
+        Its fields are the defaults of the table.  A name that means several faults is refused.
+        """
         if name in KINDS:
             variants = ", ".join(variants_of(name))
             raise self._error("kind", f"{name} has several variants; choose one of {variants}")
@@ -258,8 +267,8 @@ class _FaultTable:
             raise self._error("kind", f"{name} is several faults; schedule {kinds} at one time")
         return faults_of([first])[0]
 
-    def _parse_nested(self, field: str, tag: str, union: object) -> Any:
-        """Return the member of ``union`` that the table in ``field`` names in its field ``tag``."""
+    def _parse_nested(self, field: str, *, tag: str, union: object) -> Any:
+        """Parse an inline table such as ``when = {event = "log"}``, whose ``tag`` is "event"."""
         given = self._table[field]
         classes = _by_tag(union)
         if not isinstance(given, dict):
@@ -268,30 +277,31 @@ class _FaultTable:
         if name not in classes:
             problem = f"{name!r} is unknown" if name else "is missing"
             raise self._error(f"{field}.{tag}", f"{problem}; {suggest_choices(name, classes)}")
-        return self._convert(given, classes[name], f"{field}.", (tag,))
+        return self._convert(given, classes[name], prefix=f"{field}.", other_keys=(tag,))
 
     def _convert(
         self,
         given: Mapping[str, Any],
-        kind: type[msgspec.Struct],
-        prefix: str,
-        extra_keys: Sequence[str],
+        struct_type: type[msgspec.Struct],
+        *,
+        other_keys: Sequence[str],
+        prefix: str = "",
         defaults: Mapping[str, Any] | None = None,
     ) -> Any:
-        """Make a ``kind`` of the fields in ``given``, which may also have ``extra_keys``."""
-        known = {name.removesuffix("_ns"): name for name in kind.__struct_fields__}
+        """Make a struct of ``given``, without its ``other_keys``; errors put ``prefix`` first."""
+        known = {name.removesuffix("_ns"): name for name in struct_type.__struct_fields__}
         stored = dict(defaults or {})
         for name, value in given.items():
             if name in known:
                 stored[known[name]] = self._to_json_value(prefix + name, known[name], value)
-            elif name not in extra_keys:
-                advice = suggest_choices(name, sorted({*known, *extra_keys}))
+            elif name not in other_keys:
+                advice = suggest_choices(name, sorted({*known, *other_keys}))
                 raise self._error(prefix + name, f"unknown field; {advice}")
 
         try:
-            return msgspec.convert(stored, kind)
+            return msgspec.convert(stored, struct_type)
         except msgspec.ValidationError as error:
-            where, problem = parse_validation_error(error, kind)
+            where, problem = parse_validation_error(error, struct_type)
             if not where and isinstance(cause := error.__cause__, BadField):
                 where = (cause.field,)
                 problem = cause.problem
@@ -300,7 +310,7 @@ class _FaultTable:
     def _to_json_value(self, field: str, stored_name: str, value: Any) -> Any:
         """Return ``value`` as ``schedule.json`` has it: nanoseconds, and tagged targets."""
         if field == "how":
-            return msgspec.to_builtins(self._parse_nested("how", "condition", Condition))
+            return msgspec.to_builtins(self._parse_nested("how", tag="condition", union=Condition))
         if field in _TARGET_KEYS and isinstance(value, str):
             return msgspec.to_builtins(parse_target(value))
         if field in _TARGET_KEYS:
@@ -308,7 +318,8 @@ class _FaultTable:
         if not stored_name.endswith("_ns"):
             return value
         # A fault's parameter needs its unit, because "latency = 30" could mean 30 s or 30 ms.
-        if not (isinstance(value, str) or field.startswith("when.")):
+        may_omit_unit = field.startswith("when.")  # A trigger's times are seconds, like "at".
+        if not (isinstance(value, str) or may_omit_unit):
             raise self._error(field, f'{value!r} is not a time; write it like "500 ms"')
         return _parse_duration_ns(value, self._text, (*self._path, *field.split(".")))
 

@@ -63,13 +63,13 @@ class _Trigger(Struct, frozen=True, kw_only=True, tag_field="event", forbid_unkn
         if self.within_ns is not None and self.within_ns <= 0:
             raise BadField("within_ns", "the time must be positive")
 
-    def matches(self, event: TriggerEvent, quiet_ns: int) -> bool:
-        """Return whether ``event`` counts; the same last happened ``quiet_ns`` before it."""
+    def matches(self, event: TriggerEvent, since_previous_ns: int) -> bool:
+        """Return whether ``event`` counts; an equal one last happened ``since_previous_ns`` ago."""
         node_matches = not self.nodes or event.node in self.nodes
         return (
             event.kind is type(self)
             and node_matches
-            and self._matches_subject(event.subject, quiet_ns)
+            and self._matches_subject(event.subject, since_previous_ns)
         )
 
     def describe(self) -> str:
@@ -78,8 +78,8 @@ class _Trigger(Struct, frozen=True, kw_only=True, tag_field="event", forbid_unkn
         nth = f" (occurrence {self.count})" if self.count > 1 else ""
         return f"{when} {' or '.join(self.nodes) or 'a node'} {self._describe_event()}{nth}"
 
-    def _matches_subject(self, subject: str, quiet_ns: int) -> bool:
-        del subject, quiet_ns
+    def _matches_subject(self, subject: str, since_previous_ns: int) -> bool:
+        del subject, since_previous_ns
         return True
 
     def _describe_event(self) -> str:
@@ -99,8 +99,8 @@ class LogsLine(_Trigger, frozen=True, tag="log"):
             problem = f"{self.pattern!r} is not a regular expression: {error}"
             raise BadField("pattern", problem) from error
 
-    def _matches_subject(self, subject: str, quiet_ns: int) -> bool:
-        del quiet_ns
+    def _matches_subject(self, subject: str, since_previous_ns: int) -> bool:
+        del since_previous_ns
         return re.search(self.pattern, subject) is not None
 
     def _describe_event(self) -> str:
@@ -125,8 +125,8 @@ class ChangesFile(_Trigger, frozen=True, tag="file"):
         if self.quiet_ns < 0:
             raise BadField("quiet_ns", "the time is negative")
 
-    def _matches_subject(self, subject: str, quiet_ns: int) -> bool:
-        return quiet_ns >= self.quiet_ns and matches(subject, recursive_glob(self.glob))
+    def _matches_subject(self, subject: str, since_previous_ns: int) -> bool:
+        return since_previous_ns >= self.quiet_ns and matches(subject, recursive_glob(self.glob))
 
     def _describe_event(self) -> str:
         what = "a file" if self.glob == "*" else self.glob
@@ -163,8 +163,9 @@ class LeaderTracker:
         if node == self._leader:
             self._has_restarted = True
 
-    def is_new(self, leader: NodeId) -> bool:
+    def record_leader(self, leader: NodeId) -> bool:
         """Record who leads, and return whether that is a change; the first leader seen is not."""
-        is_new = self._leader not in (None, leader) or self._has_restarted
+        is_other = self._leader is not None and self._leader != leader
+        is_new = is_other or self._has_restarted
         self._leader, self._has_restarted = leader, False
         return is_new

@@ -18,8 +18,9 @@ _NR_OFFSET, _ARCH_OFFSET, _ARGS_OFFSET = 0, 4, 16
 """Offsets in ``struct seccomp_data``."""
 _SECCOMP_RET_USER_NOTIF: Final = 0x7FC00000
 _SECCOMP_RET_ALLOW: Final = 0x7FFF0000
+_TOP_TWO_BITS: Final = 0xC0000000
 _X32_SYSCALL_BIT: Final = 0x40000000
-"""The two highest bits of the number of a call that an x32 program makes."""
+"""In the number of an x32 call, the two highest bits are 01.  In the number -1 they are 11."""
 _MS_SYNC: Final = 4
 _LOW_BITS: Final = 0xFFFF_FFFF
 
@@ -54,16 +55,19 @@ class Trap:
         return Trap(self.name, (*self.tests, _ArgumentTest(argument, value, is_mask=False)))
 
     def matches(self, arguments: Sequence[int]) -> bool:
-        return all(
-            arguments[index] & value if is_mask else arguments[index] & _LOW_BITS != value
-            for index, value, is_mask in self.tests
-        )
+        for index, value, is_mask in self.tests:
+            argument = arguments[index] & _LOW_BITS
+            passes = (argument & value) != 0 if is_mask else argument != value
+            if not passes:
+                return False
+        return True
 
 
 def traps_of(names: Iterable[str]) -> tuple[Trap, ...]:
     """Return a trap for each of these calls; for ``msync`` only if it waits for the disk."""
     return tuple(
-        Trap(name).if_argument_has(2, _MS_SYNC) if name == "msync" else Trap(name) for name in names
+        Trap(name).if_argument_has(argument=2, bits=_MS_SYNC) if name == "msync" else Trap(name)
+        for name in names
     )
 
 
@@ -80,11 +84,11 @@ def compile_filter(traps: Iterable[Trap], architecture: Architecture) -> bytes:
     # First come the tests for 32-bit programs: another architecture, or the numbers of x32.
     program = [
         _instruction(_BPF_LD, _ARCH_OFFSET),
-        _instruction(_BPF_JEQ, architecture.audit_arch, jt=1),
+        _instruction(_BPF_JEQ, architecture.audit_arch, skip_if_true=1),
         notify,
         load_number,
-        _instruction(_BPF_AND, 0xC0000000),
-        _instruction(_BPF_JEQ, _X32_SYSCALL_BIT, jf=1),
+        _instruction(_BPF_AND, _TOP_TWO_BITS),
+        _instruction(_BPF_JEQ, _X32_SYSCALL_BIT, skip_if_false=1),
         notify,
     ]
 
@@ -96,16 +100,20 @@ def compile_filter(traps: Iterable[Trap], architecture: Architecture) -> bytes:
         body = [notify]
         for index, value, is_mask in trap.tests:
             test = (
-                _instruction(_BPF_JSET, value, jf=len(body))
+                _instruction(_BPF_JSET, value, skip_if_false=len(body))
                 if is_mask
-                else _instruction(_BPF_JEQ, value, jt=len(body))
+                else _instruction(_BPF_JEQ, value, skip_if_true=len(body))
             )
             body = [_instruction(_BPF_LD, _ARGS_OFFSET + 8 * index), test, *body]
-        match_number = _instruction(_BPF_JEQ, architecture.numbers[trap.name], jf=len(body))
+        match_number = _instruction(
+            _BPF_JEQ, architecture.numbers[trap.name], skip_if_false=len(body)
+        )
         program += [load_number, match_number, *body]
     return b"".join((*program, allow))
 
 
-def _instruction(code: int, constant: int, *, jt: int = 0, jf: int = 0) -> bytes:
-    """Encode one instruction; a test skips ``jt`` or ``jf`` instructions after it."""
-    return struct.pack("=HBBI", code, jt, jf, constant)
+def _instruction(
+    code: int, constant: int, *, skip_if_true: int = 0, skip_if_false: int = 0
+) -> bytes:
+    """Encode one instruction; a test may skip some of the instructions after it."""
+    return struct.pack("=HBBI", code, skip_if_true, skip_if_false, constant)

@@ -4,7 +4,13 @@ from __future__ import annotations
 
 import struct
 from collections.abc import Mapping
-from typing import NamedTuple
+from typing import Final, NamedTuple
+
+# The parts of the headers that we read, with the names that elf(5) has for them.
+_SEGMENT_TABLE: Final = struct.Struct("<32xQ14xHH")  # e_phoff, e_phentsize, e_phnum
+_SEGMENT: Final = struct.Struct("<I4xQ16xQ")  # p_type, p_offset, p_filesz
+_SECTION_TABLE: Final = struct.Struct("<40xQ10xHHH")  # e_shoff, e_shentsize, e_shnum, e_shstrndx
+_SECTION: Final = struct.Struct("<II16xQQ")  # sh_name, sh_type, sh_offset, sh_size
 
 
 class ElfPart(NamedTuple):
@@ -17,8 +23,8 @@ class ElfPart(NamedTuple):
 
 def segments(data: bytes) -> list[ElfPart]:
     """Return the segments of an ELF file."""
-    offset, size, count = struct.unpack_from("<Q14xHH", data, 32)
-    headers = (struct.unpack_from("<I4xQ16xQ", data, offset + n * size) for n in range(count))
+    offset, size, count = _SEGMENT_TABLE.unpack_from(data)
+    headers = (_SEGMENT.unpack_from(data, offset + n * size) for n in range(count))
     return [ElfPart(kind, start, start + length) for kind, start, length in headers]
 
 
@@ -28,13 +34,14 @@ def sections(data: bytes) -> Mapping[bytes, ElfPart]:
     A section's header holds the offset of its name within another section, the string table, whose
     number is in the file's header.
     """
-    offset, size, count, string_table = struct.unpack_from("<Q10xHHH", data, 40)
+    offset, size, count, string_table = _SECTION_TABLE.unpack_from(data)
     if string_table >= count or offset + count * size > len(data):
         return {}
-    headers = [struct.unpack_from("<II16xQQ", data, offset + n * size) for n in range(count)]
+    headers = [_SECTION.unpack_from(data, offset + n * size) for n in range(count)]
+    _, _, names_start, _ = headers[string_table]
     return {
-        string_at(data, headers[string_table][2] + name): ElfPart(kind, start, start + length)
-        for name, kind, start, length in headers
+        string_at(data, names_start + name_offset): ElfPart(kind, start, start + length)
+        for name_offset, kind, start, length in headers
     }
 
 

@@ -25,7 +25,9 @@ _NOTIF_SET_FLAGS = 0x40082104
 _NOTIFICATION: Final = struct.Struct("=QI4xiI8x6Q")
 """The cookie, the thread, the call's number, its architecture, and its arguments."""
 _RESPONSE: Final = struct.Struct("=QqiI")
-"""The cookie, the value, the negated errno, and whether the kernel is to make the call."""
+"""The cookie, the value, the negated errno, and flags."""
+_FLAG_CONTINUE: Final = 1
+"""The kernel is to make the call."""
 _ADDFD: Final = struct.Struct("=QIIII")
 """The cookie, flags, our descriptor, the caller's descriptor, and the flags of the latter."""
 _ADDFD_SETFD: Final = 1
@@ -40,17 +42,17 @@ class SeccompListener:
     """The supervisor's end of a filter. A *cookie* identifies a call until it is answered.
 
     Attributes:
-        has_missed: True if a signal interrupted the call before the one that was received last.
-            That call may have failed with EINTR, which the supervisor records as a side effect.
+        has_missed: True if the last ``receive`` found a gap in the cookies, such as 9 after 7.  A
+            signal has then interrupted call 8 before we got it, so it may have failed with EINTR.
     """
 
     def __init__(self, descriptor: int, *, is_killable: bool) -> None:
         """Own ``descriptor``; ``is_killable`` says that only fatal signals interrupt its calls."""
         self.descriptor: Final = descriptor
         self.has_missed = False
-        self._cookie: int | None = None
+        self._last_cookie: int | None = None
         self._is_killable = is_killable
-        self._audit, self._numbers = native_architecture()
+        self._audit_arch, self._numbers = native_architecture()
         self._names = {number: name for name, number in self._numbers.items()}
         # Since Linux 6.6, the processor can go straight from the caller to us and back.
         libc_with_gil().ioctl(
@@ -61,18 +63,22 @@ class SeccompListener:
         """Return a call with its cookie, or ``None`` if none waits."""
         request = ctypes.create_string_buffer(_POLLFD.pack(self.descriptor, select.POLLIN, 0))
         libc_with_gil().poll(request, ctypes.c_ulong(1), 0)
-        if not _POLLFD.unpack_from(request)[2] & select.POLLIN:
+        _, _, events = _POLLFD.unpack_from(request)
+        if not events & select.POLLIN:
             return None  # Receiving would block all threads.
         notification = ctypes.create_string_buffer(_NOTIFICATION.size)
         if not self._ioctl(_NOTIF_RECV, notification):
             return None
-        fields = _NOTIFICATION.unpack(notification)
-        cookie, thread, number, audit = fields[:4]
+        cookie, thread, number, audit_arch, *arguments = _NOTIFICATION.unpack(notification)
         # The kernel numbers the calls, and silently drops one that is interrupted in the queue.
-        self.has_missed = self._cookie not in (None, cookie - 1)
-        self._cookie = cookie
-        name = self._names.get(number, COMPAT_SYSCALL) if audit == self._audit else COMPAT_SYSCALL
-        call = SystemCall(name, thread, fields[4:])
+        self.has_missed = self._last_cookie is not None and cookie != self._last_cookie + 1
+        self._last_cookie = cookie
+        name = (
+            self._names.get(number, COMPAT_SYSCALL)
+            if audit_arch == self._audit_arch
+            else COMPAT_SYSCALL
+        )
+        call = SystemCall(name, thread, tuple(arguments))
         call.dup2 = partial(self._dup2, cookie)
         return cookie, call
 
@@ -82,12 +88,21 @@ class SeccompListener:
 
     def answer(self, cookie: int, call: SystemCall, answer: SyscallResult | None) -> None:
         """End the wait of a call; without an ``answer``, the kernel makes it."""
-        if call.stop_on_return and self._is_killable and self.is_pending(cookie):
-            self._stop(call.tid)  # The signal is taken on the way back from the call.
-        fields = (0, 0, True) if answer is None else (answer.value, -answer.error, False)
-        was_waiting = self._ioctl(_NOTIF_SEND, _RESPONSE.pack(cookie, *fields))
-        if call.stop_on_return and not self._is_killable and was_waiting:
-            self._stop(call.tid)  # Sent earlier, the signal would cancel the call.
+        if answer is None:
+            response = _RESPONSE.pack(cookie, 0, 0, _FLAG_CONTINUE)
+        else:
+            response = _RESPONSE.pack(cookie, answer.value, -answer.error, 0)
+
+        if not call.stop_on_return:
+            self._ioctl(_NOTIF_SEND, response)
+        elif self._is_killable:
+            # A signal that is sent while the call waits is taken just as the call returns.
+            if self.is_pending(cookie):
+                self._stop(call.tid)
+            self._ioctl(_NOTIF_SEND, response)
+        # Before Linux 5.19 that signal would cancel the call, so it has to follow the answer.
+        elif self._ioctl(_NOTIF_SEND, response):
+            self._stop(call.tid)
 
     def close(self) -> None:
         os.close(self.descriptor)

@@ -46,12 +46,36 @@ from hearsay.system_under_test.programs.processes.syscalls import native_archite
 _CLOSE: Final = b"close"
 _MESSAGE_MAX_BYTES: Final = 32
 _BATCH_MAX: Final = 64
-"""The most calls of one listener that are decided before the held calls get their turn."""
+"""The most calls of one listener that are decided before the held calls get their turn; a guess."""
 LOAD_MAX: Final = 1 / 3
-"""A supervisor that works for a greater share of the time slows its node down severely."""
+"""A supervisor that works for a greater share of the time slows its node down severely; a guess."""
 SCAN_MIN_NS: Final = 1 * MS
 SCAN_MAX_NS: Final = 16 * MS
-"""The bounds of the interval between scans of the watched words; it grows while a node is quiet."""
+_SCANS_PER_QUIET_TIME: Final = 4
+"""The watched words of a node that has been quiet for 20 ms are scanned every 5 ms, within these
+bounds.  All three numbers are guesses."""
+_AT_ONCE: Final = 0
+
+
+class _Subscription(NamedTuple):
+    """A handler, with its traps for one system call."""
+
+    handler: Handler
+    traps: list[Trap]
+
+
+class _DecayingLoad(NamedTuple):
+    """An exponential moving average of the ``share`` of time spent working, as of ``time_ns``."""
+
+    time_ns: int = 0
+    share: float = 0.0
+
+    def at(self, now_ns: int) -> float:
+        return self.share * math.exp((self.time_ns - now_ns) / SIDE_EFFECT_WINDOW_NS)
+
+    def after_work(self, began_ns: int, now_ns: int) -> _DecayingLoad:
+        added = (now_ns - began_ns) / SIDE_EFFECT_WINDOW_NS
+        return _DecayingLoad(now_ns, min(1.0, self.at(now_ns) + added))
 
 
 class _HeldCall(NamedTuple):
@@ -145,26 +169,18 @@ class Supervisor:
         self._has_failed = False
         self._clock = RunClock()
 
-        self._chains: dict[str, list[tuple[Handler, list[Trap]]]] = {}
-        """For each system call, the handlers that trap it, each with its traps for that call."""
         self._signals = SignalHandlers()
-        handlers = (*handlers, self._signals)
-        traps = [(handler, tuple(handler.traps)) for handler in handlers]
-        for handler, handler_traps in traps:
-            for name in dict.fromkeys(trap.name for trap in handler_traps):
-                named = [trap for trap in handler_traps if trap.name == name]
-                self._chains.setdefault(name, []).append((handler, named))
-        wanted = (trap for _, handler_traps in traps for trap in handler_traps)
-        # A call that was missed (see ``_drain``) shows only when another one follows it. So
-        # ``FINAL_CALL``, a call that does nothing, is trapped as well, to be made last.
-        self.filter: Final = compile_filter(
-            (*wanted, Trap("seccomp").if_argument_has(0, FINAL_CALL)), native_architecture()
-        )
+        traps_by_handler = [(one, tuple(one.traps)) for one in (*handlers, self._signals)]
+        self._chains = _subscriptions_by_call(traps_by_handler)
+        wanted = (trap for _, traps in traps_by_handler for trap in traps)
+        # A call that was missed (see ``_drain``) shows only when another one follows it. So we also
+        # trap the dummy call that ``send_final_call`` makes after the node's last real one.
+        final_call = Trap("seccomp").if_argument_has(0, FINAL_CALL)
+        self.filter: Final = compile_filter((*wanted, final_call), native_architecture())
 
         self._side_effect = _RecentSideEffect()
         """The side effect that may matter for longest."""
-        self._load = (0, 0.0)
-        """When ``load`` was last updated, and its value then."""
+        self._load = _DecayingLoad()
         self._last_call_ns = 0
         self._scan_due_ns = math.inf
         self._inbox, self._channel = socket.socketpair(socket.AF_UNIX, socket.SOCK_SEQPACKET)
@@ -189,8 +205,7 @@ class Supervisor:
     @property
     def load(self) -> float:
         """The share of about the last ``SIDE_EFFECT_WINDOW_NS`` that the thread spent working."""
-        time_ns, share = self._load
-        return share * math.exp((time_ns - self._clock.now()) / SIDE_EFFECT_WINDOW_NS)
+        return self._load.at(self._clock.now())
 
     def forget_side_effect(self) -> None:
         self._side_effect = _RecentSideEffect()
@@ -237,8 +252,7 @@ class Supervisor:
         if self._scan_due_ns <= self._clock.now():
             self._scan_futexes()
 
-        now_ns = self._clock.now()
-        self._load = (now_ns, min(1.0, self.load + (now_ns - began_ns) / SIDE_EFFECT_WINDOW_NS))
+        self._load = self._load.after_work(began_ns, self._clock.now())
         return True
 
     def _drain(self, listener: SeccompListener) -> None:
@@ -254,19 +268,19 @@ class Supervisor:
             self._decide(listener, *received)
 
     def _read_inbox(self) -> bool:
+        """Take the listener of a new incarnation; return ``False`` when asked to end instead."""
         message, descriptors, _, _ = socket.recv_fds(self._inbox, _MESSAGE_MAX_BYTES, 1)
-        if descriptors:
-            # The launcher of a new incarnation has sent its listener.
-            self._signals.reset()
-            os.set_inheritable(descriptors[0], False)
-            self._listeners[descriptors[0]] = SeccompListener(
-                descriptors[0], is_killable=message == KILLABLE
-            )
-            self._poll.register(descriptors[0], select.POLLIN)
-        elif message != _CLOSE:
-            # The kernel drops the descriptor from a message if we have no room for it.
+        if message == _CLOSE:
+            return False
+        if not descriptors:  # The kernel drops it from a message if we have no room for it.
             raise ProcessControlError(f"cannot supervise {self._node}: too many files are open")
-        return message != _CLOSE
+
+        (descriptor,) = descriptors
+        self._signals.reset()
+        os.set_inheritable(descriptor, False)
+        self._listeners[descriptor] = SeccompListener(descriptor, is_killable=message == KILLABLE)
+        self._poll.register(descriptor, select.POLLIN)
+        return True
 
     def _release_due(self, now_ns: float) -> None:
         """Pass on the held calls that are due at ``now_ns``."""
@@ -274,40 +288,55 @@ class Supervisor:
         self._held = [held for held in self._held if held.due_ns > now_ns]
         for held in due:
             if held.listener.is_pending(held.cookie):
-                self._decide(held.listener, held.cookie, held.call, held.handler_index, held.then)
+                self._decide(
+                    held.listener,
+                    held.cookie,
+                    held.call,
+                    handler_index=held.handler_index,
+                    resume=held.then,
+                )
 
     def _scan_futexes(self) -> None:
         """Pass on the calls whose words have changed, with one system call for each process."""
-        watched: dict[int, dict[int, FutexWord]] = {}
+        words_by_pid: dict[int, dict[int, FutexWord]] = {}
         for index, held in enumerate(self._held):
             if held.futex is not None:
-                watched.setdefault(held.futex.pid, {})[index] = held.futex
-
-        for words in watched.values():
-            parts = [(word.address, len(word.value)) for word in words.values()]
-            values = BytesIO()
-            with suppress(OSError):  # Then each call looks at its own word.
-                # Any call of the process gives access to its memory, so take the first.
-                values = BytesIO(self._held[min(words)].call.readv(parts))
-            for index, word in words.items():
-                if values.read(len(word.value)) != word.value:
-                    # The word has changed, so the call is due at once.
-                    self._held[index] = self._held[index]._replace(due_ns=0)
+                words_by_pid.setdefault(held.futex.pid, {})[index] = held.futex
+        for words in words_by_pid.values():
+            for index in self._changed_words(words):
+                self._held[index] = self._held[index]._replace(due_ns=_AT_ONCE)
 
         now_ns = self._clock.now()
-        interval_ns = min(max(SCAN_MIN_NS, (now_ns - self._last_call_ns) // 4), SCAN_MAX_NS)
+        quiet_ns = now_ns - self._last_call_ns
+        interval_ns = min(max(SCAN_MIN_NS, quiet_ns // _SCANS_PER_QUIET_TIME), SCAN_MAX_NS)
         self._release_due(now_ns)
-        self._scan_due_ns = now_ns + interval_ns if watched else math.inf
+        self._scan_due_ns = now_ns + interval_ns if words_by_pid else math.inf
+
+    def _changed_words(self, words: dict[int, FutexWord]) -> list[int]:
+        """Return the keys of those ``words`` of one process that have changed."""
+        any_call = self._held[next(iter(words))].call  # Each gives access to the same memory.
+        try:
+            data = any_call.readv([(word.address, len(word.value)) for word in words.values()])
+        except OSError:
+            return list(words)  # Each call then looks at its own word.
+        values = BytesIO(data)
+        return [
+            index for index, word in words.items() if values.read(len(word.value)) != word.value
+        ]
 
     def _decide(
         self,
         listener: SeccompListener,
         cookie: int,
         call: SystemCall,
+        *,
         handler_index: int = 0,
-        first: Callable[[], Decision] = lambda: None,
+        resume: Callable[[], Decision] = lambda: None,
     ) -> None:
-        """Call ``first``, then the handlers from ``handler_index``, until one answers or holds."""
+        """Show ``call`` to the handlers from ``handler_index`` on, until one answers or holds it.
+
+        If a hold has just ended, its ``then`` is passed as ``resume``, and comes first.
+        """
         decision: Decision = None
         if call.name == COMPAT_SYSCALL:
             reason = "it runs a 32-bit program; use a 64-bit build"
@@ -315,7 +344,7 @@ class Supervisor:
 
         try:
             if not self._has_failed:
-                decision = first()
+                decision = resume()
                 chain = self._chains.get(call.name, [])
                 while decision is None and handler_index < len(chain):
                     handler, traps = chain[handler_index]
@@ -354,3 +383,15 @@ class Supervisor:
         if not self._has_failed:
             self._has_failed = True
             self._on_failure(error)
+
+
+def _subscriptions_by_call(
+    traps_by_handler: Sequence[tuple[Handler, Sequence[Trap]]],
+) -> dict[str, list[_Subscription]]:
+    """Return, for each system call, the handlers that trap it, in their order."""
+    chains: dict[str, list[_Subscription]] = {}
+    for handler, traps in traps_by_handler:
+        for name in dict.fromkeys(trap.name for trap in traps):
+            named = [trap for trap in traps if trap.name == name]
+            chains.setdefault(name, []).append(_Subscription(handler, named))
+    return chains

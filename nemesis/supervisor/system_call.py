@@ -9,7 +9,7 @@ import stat
 import struct
 import sys
 from collections.abc import Callable, Iterator, Mapping, Sequence
-from contextlib import contextmanager, suppress
+from contextlib import contextmanager
 from functools import cache
 from itertools import starmap
 from pathlib import Path
@@ -22,7 +22,7 @@ from hearsay.system_under_test.programs.processes.syscalls import native_archite
 from hearsay.system_under_test.programs.processes.users import read_as_owner
 
 SIDE_EFFECT_WINDOW_NS: Final = 10 * SECOND
-"""For how long a side effect may explain the trouble of a node."""
+"""For how long a side effect may explain the trouble of a node; a guess."""
 
 ACCESS_REMEDY: Final = (
     "run as root (in Docker, with --cap-add SYS_PTRACE), or leave out this kind of fault"
@@ -51,13 +51,29 @@ _FD_ARGUMENT: Final[Mapping[str, int]] = {
     "mmap": 4,
 }
 """Which argument of a call is the descriptor of the file that it changes."""
-_PATH_ARGUMENTS: Final[Mapping[str, tuple[tuple[int | None, int], ...]]] = {
-    **dict.fromkeys(("open", "creat", "truncate", "mkdir", "rmdir", "unlink"), ((None, 0),)),
-    **dict.fromkeys(("openat", "openat2", "mkdirat", "unlinkat"), ((0, 1),)),
-    **dict.fromkeys(("rename", "link"), ((None, 0), (None, 1))),
-    **dict.fromkeys(("renameat", "renameat2", "linkat"), ((0, 1), (2, 3))),
+
+
+class _PathArguments(NamedTuple):
+    """Which arguments of a call are the ``name`` of a file, and the descriptor of its directory."""
+
+    name: int
+    dirfd: int | None = None
+
+
+_PATH_ARGUMENTS: Final[Mapping[str, tuple[_PathArguments, ...]]] = {
+    **dict.fromkeys(
+        ("open", "creat", "truncate", "mkdir", "rmdir", "unlink"), (_PathArguments(name=0),)
+    ),
+    **dict.fromkeys(
+        ("openat", "openat2", "mkdirat", "unlinkat"), (_PathArguments(dirfd=0, name=1),)
+    ),
+    **dict.fromkeys(("rename", "link"), (_PathArguments(name=0), _PathArguments(name=1))),
+    **dict.fromkeys(
+        ("renameat", "renameat2", "linkat"),
+        (_PathArguments(dirfd=0, name=1), _PathArguments(dirfd=2, name=3)),
+    ),
 }
-"""For each file that a call names: which arguments are its directory's descriptor and its name."""
+_VECTOR_WRITES: Final = frozenset({"writev", "pwritev", "pwritev2"})
 _LENGTH_ARGUMENT: Final = {"sendfile": 3, "splice": 4, "copy_file_range": 4}
 """Which argument has the length, for the writes that take their data from another file."""
 _FOLLOW_LINKS: Final = frozenset({"open", "creat", "openat", "openat2", "truncate"})
@@ -99,6 +115,13 @@ class WriteSpan(NamedTuple):
     length: int
     whence: Literal["given", "position", "end", "unknown"]
     is_durable: bool
+
+
+class _Link(NamedTuple):
+    """The ``target`` of a symbolic link, and the ``root`` at which it begins if it is absolute."""
+
+    target: str
+    root: str
 
 
 class SystemCall:
@@ -230,23 +253,27 @@ class SystemCall:
     def write_span(self, size: int) -> WriteSpan:
         """Return what a call among ``WRITES`` writes to its file, which has ``size`` bytes."""
         signed = [ctypes.c_long(argument).value for argument in self.arguments]
-        length = signed[_LENGTH_ARGUMENT.get(self.name, 2)]
-        if "writev" in self.name:
+        _, _, length, offset, *_ = signed  # This is the order of ``pwrite``.
+        copies_from_file = self.name in _LENGTH_ARGUMENT
+        if copies_from_file:
+            length = signed[_LENGTH_ARGUMENT[self.name]]
+        elif self.name in _VECTOR_WRITES:
             length = sum(count for _, count in self._iovecs())
 
         # The text begins like "pos: 512 flags: 0100002", and the flags are octal.
-        _, position, _, flags, *_ = self.read_proc(f"fdinfo/{self.descriptor}").split()
-        is_durable = self.has_sync_flag or bool(int(flags, 8) & os.O_DSYNC)  # O_SYNC includes it.
-        if int(flags, 8) & os.O_APPEND or self._rwf_flags & _RWF_APPEND:
+        _, position, _, octal_flags, *_ = self.read_proc(f"fdinfo/{self.descriptor}").split()
+        flags = int(octal_flags, 8)
+        is_durable = self.has_sync_flag or bool(flags & os.O_DSYNC)  # O_SYNC includes it.
+        if flags & os.O_APPEND or self._rwf_flags & _RWF_APPEND:
             return WriteSpan(size, length, "end", is_durable)
-        if self.name.startswith("pwrite") and signed[3] != -1:  # -1 means the present position.
-            return WriteSpan(signed[3], length, "given", is_durable)
-        whence: Final = "unknown" if self.name in _LENGTH_ARGUMENT else "position"
+        if self.name.startswith("pwrite") and offset != -1:  # -1 means the present position.
+            return WriteSpan(offset, length, "given", is_durable)
+        whence: Final = "unknown" if copies_from_file else "position"
         return WriteSpan(int(position), length, whence, is_durable)
 
     def data(self) -> bytes:
         """Return what a write takes from the caller's memory."""
-        iovecs = self._iovecs() if "writev" in self.name else [self.arguments[1:3]]
+        iovecs = self._iovecs() if self.name in _VECTOR_WRITES else [self.arguments[1:3]]
         return b"".join(self.read(*part) for part in iovecs)
 
     def requests(self) -> Iterator[SystemCall]:
@@ -254,8 +281,9 @@ class SystemCall:
         if self.name != "io_submit":
             yield self
             return
+        _, count, array_address = self.arguments[:3]
         try:
-            addresses = self.read(self.arguments[2], 8 * min(self.arguments[1], _IOCBS_MAX))
+            addresses = self.read(array_address, 8 * min(count, _IOCBS_MAX))
             for (address,) in struct.iter_unpack("=Q", addresses):
                 flags, operation, *arguments = _IOCB.unpack(self.read(address, _IOCB.size))
                 if name := _IOCB_COMMANDS.get(operation):
@@ -271,12 +299,14 @@ class SystemCall:
         if self.is_aio:
             return False
         try:
-            current = self.read_proc("syscall").split()[:1]
-        except OSError as error:
-            return not isinstance(error, PermissionError)
-        # The entry begins with the number of the call in which the thread is blocked. A thread that
-        # is "running" may still be inside ours.
-        return current not in (["running"], [str(native_architecture().numbers[self.name])])
+            # This is the number of the call in which the thread is blocked, or "running".
+            state = self.read_proc("syscall").partition(" ")[0].strip()
+        except PermissionError:
+            return False  # We cannot tell.
+        except OSError:
+            return True  # The thread is gone.
+        our_number = str(native_architecture().numbers[self.name])
+        return state not in ("running", our_number)  # A running thread may still be in the call.
 
     def pid(self) -> int:
         """Return the ID of the caller's process."""
@@ -352,7 +382,7 @@ class SystemCall:
         elif self.name == "msync":
             found = [name for _, name in self.mappings() if name]
         else:
-            found = [self._resolve(*where) for where in _PATH_ARGUMENTS.get(self.name, ())]
+            found = [self._resolve(where) for where in _PATH_ARGUMENTS.get(self.name, ())]
         found = [path for path in found if path[0] == "/"]  # Leave out sockets and pipes.
 
         # A caller in a container sees the same files under other paths.
@@ -371,38 +401,45 @@ class SystemCall:
             if low < start + length and start < high:
                 yield int(number), "".join(name)
 
-    def _resolve(self, dirfd_index: int | None, name_index: int) -> str:
+    def _resolve(self, where: _PathArguments) -> str:
         """Follow a name as the kernel will for the caller: ``realpath`` would take it for ours."""
-        name = os.fsdecode(self.read(self.arguments[name_index], _PATH_MAX).partition(b"\0")[0])
+        name = os.fsdecode(self.read(self.arguments[where.name], _PATH_MAX).partition(b"\0")[0])
         proc_dir = f"/proc/{self.tid}"
-        path = root = _read_link(f"{proc_dir}/root").rstrip("/")
+        root = _read_link(f"{proc_dir}/root").rstrip("/")  # It is "", except in a chroot.
+        path = root
         if not name.startswith("/"):
-            path = _read_link(f"{proc_dir}/{self._base_entry(dirfd_index)}").rstrip("/")
+            path = _read_link(f"{proc_dir}/{self._base_entry(where.dirfd)}").rstrip("/")
 
         parts = name.rstrip("/").split("/")
-        links = 0
+        link_count = 0
         while parts:
-            parent = path
             part = parts.pop(0)
             if part in ("", ".", ".."):
                 if part == ".." and path != root:
                     path = path.rpartition("/")[0]
                 continue
 
-            path = f"{parent}/{part}"
+            parent, path = path, f"{path}/{part}"
             if path.removeprefix(root) in _PROC_SELF_PATHS:
                 path = proc_dir
-            elif (parts or self.name in _FOLLOW_LINKS) and links < _SYMLINKS_MAX:
-                # The links in /proc are not relative to the caller's root.
-                is_magic = path.startswith("/proc/")
-                with suppress(OSError):  # It is no link.
-                    link_path = path if is_magic else f"{proc_dir}/root{path.removeprefix(root)}"
-                    target = _read_link(link_path)
-                    links += 1
-                    parts[:0] = target.split("/")
-                    top = "" if is_magic else root
-                    path = top if target[0] == "/" else parent
+                continue
+
+            is_last_part = not parts
+            may_follow = not is_last_part or self.name in _FOLLOW_LINKS
+            if may_follow and link_count < _SYMLINKS_MAX and (link := self._link_at(path, root)):
+                link_count += 1
+                parts[:0] = link.target.split("/")
+                path = link.root if link.target.startswith("/") else parent
         return path or "/"
+
+    def _link_at(self, path: str, root: str) -> _Link | None:
+        """Return the symbolic link at ``path``, if it is one; ``root`` is the caller's root."""
+        try:
+            if path.startswith("/proc/"):  # These links are relative to our root instead.
+                return _Link(_read_link(path), root="")
+            return _Link(_read_link(f"/proc/{self.tid}/root{path.removeprefix(root)}"), root)
+        except OSError:
+            return None
 
     def _base_entry(self, dirfd_index: int | None) -> str:
         """Return the entry in /proc for the directory in which a relative name begins."""

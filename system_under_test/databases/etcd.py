@@ -14,7 +14,7 @@ from http.client import HTTPConnection, HTTPException, HTTPResponse
 from itertools import chain
 from shutil import rmtree
 from subprocess import check_output
-from typing import Any, Literal
+from typing import Any, Literal, NamedTuple
 
 from hearsay import (
     STEP_WORKLOADS,
@@ -54,16 +54,24 @@ def encode(value: object) -> str:
     return b64encode(json.dumps(value).encode()).decode()
 
 
-def decode(pair: dict[str, str]) -> tuple[int, Any]:
-    """Return the revision and the value of one of etcd's key-value pairs."""
-    return int(pair["mod_revision"]), json.loads(b64decode(pair["value"]))
+class Stored(NamedTuple):
+    """A value, and the revision at which it was written; that is 0 for an absent key."""
+
+    revision: int
+    value: Any
+
+
+def decode(pair: dict[str, str]) -> Stored:
+    return Stored(int(pair["mod_revision"]), json.loads(b64decode(pair["value"])))
 
 
 def keys_under(name: str) -> dict[str, str]:
-    return {"key": encode(f"{name}/"), "range_end": encode(f"{name}0")}  # "0" follows "/".
+    """Return the range of the keys that begin with "NAME/"."""
+    # "0" follows "/".  The closing quote of JSON does no harm: it sorts before letters and digits.
+    return {"key": encode(f"{name}/"), "range_end": encode(f"{name}0")}
 
 
-def flatten(events: list[tuple[int, Any]]) -> tuple[Any, ...]:
+def flatten(events: list[Stored]) -> tuple[Any, ...]:
     return tuple(chain.from_iterable(events))
 
 
@@ -91,11 +99,11 @@ class Gateway:
 
 
 class Watch(Gateway):
-    """A stream of the changes of a log; `start` is the revision that comes next."""
+    """A stream of the changes of a log."""
 
     def __init__(self, node: Node, log: str, start: int) -> None:
         super().__init__(node)
-        self.start = start
+        self.next_revision = start
         request = {**keys_under(log), "start_revision": start}
         self.lines = self.send("/v3/watch", {"create_request": request})
 
@@ -107,16 +115,16 @@ class Client(Gateway):
         super().__init__(node)
         self.reads_locally = reads == "serializable"
         self.lease_s = lease_s
-        self.read_set: dict[str, tuple[Any, int]] = {}  # Each key's value, and its revision.
+        self.read_set: dict[str, Stored] = {}
         self.write_set: dict[str, Any] = {}
         self.watches: dict[str, Watch] = {}
-        self.revision = 0  # The store's revision at this call's latest read or commit.
+        self.revision: int | None = None  # The store's, at this call's latest read or commit.
 
     def call(self, call: Call) -> Outcome:
-        self.read_set, self.write_set, self.revision = {}, {}, 0
+        self.read_set, self.write_set, self.revision = {}, {}, None
         outcome = self.execute(call)
         if isinstance(outcome, Ok):
-            return Ok(*outcome.values, version=self.revision or None)
+            return Ok(*outcome.values, version=self.revision)
         return outcome
 
     def kv(self, method: str, request: object) -> Any:
@@ -137,8 +145,8 @@ class Client(Gateway):
                 # Each event has a key of its own, so that a compaction does not discard it.
                 events = [send.element for send in sends if isinstance(send, Send)]
                 self.write_set = {f"{log}/{event}": event for event in events}
-                revision = self.commit()
-                return Ok(*(revision for _ in events))
+                self.commit()  # Nothing was read, so this cannot conflict.
+                return Ok(*(self.revision for _ in events))
             case Acquire(key=key, owner=owner):
                 return self.acquire(key, owner)
             case Release(key=key, owner=owner):
@@ -153,8 +161,9 @@ class Client(Gateway):
         if self.read(key) is not None:
             return LOCK_HELD
         self.write_set[key] = owner
-        token = self.commit(self.grant_lease(self.lease_s) if self.lease_s else NO_LEASE)
-        return Ok(token) if token else CONFLICT
+        if not self.commit(self.grant_lease(self.lease_s) if self.lease_s else NO_LEASE):
+            return CONFLICT
+        return Ok(self.revision)  # It serves as the fencing token.
 
     def release(self, key: str, owner: object) -> Outcome:
         if self.read(key) != owner:
@@ -178,15 +187,14 @@ class Client(Gateway):
         if key not in self.read_set:
             request = {"key": encode(key), "serializable": self.reads_locally}
             pairs = self.kv("range", request).get("kvs")  # Empty fields are left out.
-            revision, value = decode(pairs[0]) if pairs else (0, None)
-            self.read_set[key] = value, revision
-        return self.read_set[key][0]
+            self.read_set[key] = decode(pairs[0]) if pairs else Stored(revision=0, value=None)
+        return self.read_set[key].value
 
-    def commit(self, lease: str = NO_LEASE) -> int:
-        """Commit the writes; return the new revision, or 0 if a key changed since we read it."""
+    def commit(self, lease: str = NO_LEASE) -> bool:
+        """Commit the writes unless a key has changed since we read it; return whether we did."""
         unchanged = [
-            {"key": encode(key), "target": "MOD", "mod_revision": revision}
-            for key, (_, revision) in self.read_set.items()
+            {"key": encode(key), "target": "MOD", "mod_revision": stored.revision}
+            for key, stored in self.read_set.items()
         ]
         writes = [
             {"request_put": {"key": encode(key), "value": encode(value), "lease": lease}}
@@ -195,7 +203,7 @@ class Client(Gateway):
             for key, value in self.write_set.items()
         ]
         answer = self.kv("txn", {"compare": unchanged, "success": writes})
-        return self.revision if answer.get("succeeded") else 0
+        return bool(answer.get("succeeded"))
 
     def watch(self, log: str, start: int) -> tuple[Any, ...]:
         """Return the log from revision `start` on, as (revision, value, revision, value, ...)."""
@@ -205,25 +213,30 @@ class Client(Gateway):
         if not stored:
             return ()
 
-        stream = self.watches.pop(log, None)
-        if stream is None or stream.start != start:
-            if stream:
-                stream.close()
-            stream = Watch(self.node, log, start)
-
-        events: list[tuple[int, Any]] = []
-        while start <= stored[-1][0]:
+        stream = self.take_stream(log, start)
+        events: list[Stored] = []
+        while stream.next_revision <= stored[-1].revision:
             result = json.loads(stream.lines.readline())["result"]
             if "compact_revision" in result:
                 stream.close()
                 # The history is gone, and etcd ends the watch.  Take the rest from the stored
                 # keys, as Kubernetes does.
-                return flatten([*events, *(event for event in stored if event[0] >= start)])
+                rest = (event for event in stored if event.revision >= stream.next_revision)
+                return flatten([*events, *rest])
             events += (decode(event["kv"]) for event in result.get("events", ()))
             if events:
-                start = events[-1][0] + 1
-        stream.start, self.watches[log] = start, stream
+                stream.next_revision = events[-1].revision + 1
+        self.watches[log] = stream
         return flatten(events)
+
+    def take_stream(self, log: str, start: int) -> Watch:
+        """Take an open stream out of `watches`, so that an error drops it; or else open one."""
+        stream = self.watches.pop(log, None)
+        if stream is not None and stream.next_revision == start:
+            return stream
+        if stream is not None:
+            stream.close()
+        return Watch(self.node, log, start)
 
     def close(self) -> None:
         for stream in self.watches.values():
@@ -242,6 +255,14 @@ def rpc_any(nodes: Sequence[Node], method: str, request: object) -> Any:
         with suppress(OSError, HTTPException):
             return rpc(node, method, request)
     return rpc(nodes[-1], method, request)
+
+
+def is_listening(node: Node) -> bool:
+    try:
+        Gateway(node).close()
+    except ConnectionRefusedError:
+        return False
+    return True
 
 
 def peer_url(node: Node, name: str) -> str:
@@ -337,12 +358,13 @@ class Etcd(Replicated, Reconfigurable):
         rpc_any(others, "cluster/member/remove", {"ID": members[peer_url(node, node.name)]})
 
     def add_node(self, node: Node, nodes: Sequence[Node]) -> str | None:
+        """Make `node` a member again; if it still is one, say that nothing had to be done."""
         others = [other for other in nodes if other != node]
         if peer_url(node, node.name) in self.members(others):
             return f"{node.name} is a member"
 
         # A removed node exits when it learns of that.  It can only return as a new member.
-        with suppress(ConnectionRefusedError), closing(Gateway(node)):
+        if is_listening(node):
             raise RuntimeError(f"{node.name} has not exited yet")
         rmtree(node.directory / "data", ignore_errors=True)
         self.rejoined |= {node.name}

@@ -8,7 +8,7 @@ from collections.abc import Iterator
 from dataclasses import dataclass, replace
 from itertools import count
 from random import Random
-from typing import Any
+from typing import Any, NamedTuple
 
 from hearsay import Anomaly, Call, Defaults, History, Node, Ok, Op, Outcome, Workload
 from hearsay.system_under_test.databases import etcd
@@ -32,16 +32,27 @@ class ListLeases(Call):
     read_only = True
 
 
-def listings(history: History) -> Iterator[tuple[Op, int, list[int], dict[int, Op]]]:
-    """Yield each listing with its term, its leases, and the grants of the leases that ended."""
+class Listing(NamedTuple):
+    """An answered `ListLeases`; `ended` has the grants of the earlier leases that it lacks."""
+
+    op: Op
+    term: int
+    alive: list[int]
+    ended: dict[int, Op]
+
+
+def listings(history: History) -> Iterator[Listing]:
     answered = [(op, op.outcome) for op in history if isinstance(op.outcome, Ok)]
     grants = {op.call.lease: op for op, _ in answered if isinstance(op.call, Grant)}
     for op, outcome in answered:
         if isinstance(op.call, ListLeases):
             answer: Any = outcome.values[0]
             term, *alive = answer
-            ended = grants.keys() - alive
-            yield op, term, alive, {n: grants[n] for n in ended if grants[n].completed < op.invoked}
+            absent = {lease: grants[lease] for lease in grants.keys() - alive}
+            ended = {
+                lease: grant for lease, grant in absent.items() if grant.completed < op.invoked
+            }
+            yield Listing(op, term, alive, ended)
 
 
 def leases_last(history: History) -> Iterator[Anomaly]:
@@ -59,26 +70,27 @@ def leases_last(history: History) -> Iterator[Anomaly]:
 def leases_end(history: History) -> Iterator[Anomaly]:
     """Report leases that outlasted their time.
 
-    A lease may end late if its node is slow or paused, and every new leader renews it.  So it is
-    overdue only if, within one term, another lease was granted after its time and has ended first.
+    A lease may end late if its node is slow or paused, and every new leader renews it.  So we
+    need more evidence.  Lease 1 is listed at 0 s, and lease 9 is granted at 4 s, when 1 should be
+    over.  At 7 s, in the same term, 9 is gone but 1 is still listed.  Then the node does end
+    leases, and has passed over 1.
     """
     first_seen: dict[tuple[int, int], Op] = {}
     reported = set()
     for listing, term, alive, ended in listings(history):
-        latest = max(ended.values(), key=lambda grant: grant.invoked, default=None)
+        newest_ended = max(ended.values(), key=lambda grant: grant.invoked, default=None)
         for lease in alive:
-            first = first_seen.setdefault((term, lease), listing)
-            if latest is None or lease in reported:
+            first_listing = first_seen.setdefault((term, lease), listing)
+            if newest_ended is None or lease in reported:
                 continue
-            # ``latest`` was granted after the time of this lease was over, and has already ended.
-            if latest.invoked > first.completed + LEASE_MAX_NS:
+            if newest_ended.invoked > first_listing.completed + LEASE_MAX_NS:
                 reported.add(lease)
-                age_s = (listing.invoked - first.completed) / SECOND_NS
+                age_s = (listing.invoked - first_listing.completed) / SECOND_NS
                 text = (
                     f"lease {lease} of {TTL_S} s was still alive after {age_s:.1f} s, although a"
                     " lease that was granted after its time had already ended"
                 )
-                yield Anomaly("overdue-lease", text, ops=[first, latest, listing])
+                yield Anomaly("overdue-lease", text, ops=[first_listing, newest_ended, listing])
 
 
 class Leases(Workload):
@@ -101,7 +113,7 @@ class Client(etcd.Client):
             self.commit(self.grant_lease(TTL_S))
             return Ok()
         answer = self.rpc("kv/range", etcd.keys_under("lease"))
-        alive = sorted(etcd.decode(pair)[1] for pair in answer.get("kvs", ()))
+        alive = sorted(etcd.decode(pair).value for pair in answer.get("kvs", ()))
         return Ok((int(answer["header"]["raft_term"]), *alive))
 
 

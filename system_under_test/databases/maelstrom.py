@@ -43,6 +43,8 @@ from hearsay import (
 SET_WORKLOADS = ("broadcast", "set", "set-full")
 ONE_OBJECT = {"keys-active": 1, "ops-per-key": 1_000_000}
 """The options that keep a workload to the one set or counter that nodes have."""
+FIXED_OPTIONS = (*ONE_OBJECT, "calls-per-set")
+PARTS_PER_KEY = 100
 
 Integer = Annotated[int, Meta(ge=-(2**63), le=2**63 - 1)]
 REGISTER_STEPS = list[tuple[str, int, Integer | None]]
@@ -56,6 +58,7 @@ class Client(MaelstromClient):
 
     def call(self, call: Call) -> Outcome:  # noqa: C901  It is a flat match.
         match call:
+            # The echo workload records a call as: write the payload, and read it back.
             case Txn(micro=(Write(value=value), Read())) if self.workload == "echo":
                 return Ok(self.echo(value))
             case GenerateId():
@@ -99,7 +102,8 @@ class Client(MaelstromClient):
     def echo(self, payload: object) -> Any:
         answer = self.ask("echo", echo=payload)
         echoed = answer.field("echo", type(payload))
-        if isinstance(echoed, str) and echoed.isdecimal():  # It would look like a client's bug.
+        # Hearsay would take an answer such as "5" for a forgotten `int()` in this client.
+        if isinstance(echoed, str) and echoed.isdecimal():
             answer.reject(f"the payload was {json.dumps(payload)}")
         return echoed
 
@@ -151,7 +155,9 @@ def key_number(key: str) -> int:
     group, _, part = key.removeprefix("k").partition(".")
     if not part:
         return int(group)
-    return int(group) * 100 + int(part, 10 if part.isdigit() else 36)  # A part may be a letter.
+    # The insert workload has the parts "a" and "b", which become 10 and 11.
+    part_number = int(part) if part.isdigit() else int(part, 36)
+    return int(group) * PARTS_PER_KEY + part_number
 
 
 def log_name(key: str) -> str:
@@ -169,16 +175,21 @@ def encode_step(step: Any) -> tuple[str, int, Any]:
 
 class Maelstrom(System):
     workloads = (
-        *(
-            "register",
-            "cas-register",
-            "read-modify-write",
-            "causal",
-            "echo",
-            "unique-ids",
-            *SET_WORKLOADS,
-        ),
-        *("counter", "kafka", "append", "wr", "mini", "multi-register", "insert", "long-fork"),
+        "register",
+        "cas-register",
+        "read-modify-write",
+        "causal",
+        "echo",
+        "unique-ids",
+        *SET_WORKLOADS,
+        "counter",
+        "kafka",
+        "append",
+        "wr",
+        "mini",
+        "multi-register",
+        "insert",
+        "long-fork",
     )
     defaults = Defaults(
         workload="lin-kv",
@@ -211,9 +222,10 @@ class Maelstrom(System):
         )
 
     def for_run(self, options: Any) -> System:
-        for name, value in self.defaults.options.get(options.workload, {}).items():
-            is_fixed = name in (*ONE_OBJECT, "calls-per-set")
-            if is_fixed and options.workload_options.get(name, value) != value:
+        """Refuse options that would make the workload use a second set or counter."""
+        for name, default in self.defaults.options.get(options.workload, {}).items():
+            given = options.workload_options.get(name, default)
+            if name in FIXED_OPTIONS and given != default:
                 raise ValueError(f"nodes have only one set or counter; leave out --option {name}")
         return self
 

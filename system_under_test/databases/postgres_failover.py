@@ -19,6 +19,7 @@ from hearsay import Call, Clients, Defaults, Node, Outcome
 from hearsay.system_under_test.databases import postgres
 
 SSL_REQUEST = bytes((0, 0, 0, 8, 4, 210, 22, 47))  # An SSLRequest, which every server answers.
+WATCH_INTERVAL_S = 0.2
 PROMOTE = "select case when pg_is_in_recovery() then pg_promote() else true end"
 
 
@@ -43,7 +44,8 @@ class Client(postgres.Client):
 
     def call(self, call: Call) -> Outcome:
         # Nobody fences the old primary, which would answer reads with old data for ever.
-        if self.system.primary_of(self.node) != self.node.address_of(self.primary):
+        connected_to = self.node.address_of(self.primary)
+        if connected_to != self.system.primary_of(self.node):
             raise Deposed(f"{self.primary} is no longer the primary")
         return super().call(call)
 
@@ -81,14 +83,20 @@ class PostgresWithFailover(postgres.Postgres):
         self.watcher.start()
 
     def watch(self, primary: Node, replica: Node) -> None:
-        should_promote = False
-        while not (self.has_failed_over or self.stop_event.wait(0.2)):
+        self.wait_until_primary_is_lost(primary, replica)
+        # Go on even if the primary comes back: a try without an answer may have taken effect.
+        while not (self.has_failed_over or self.stop_event.wait(WATCH_INTERVAL_S)):
             with suppress(psycopg.Error):  # The replica may be down, or die while it is promoted.
-                if should_promote:
-                    self.has_failed_over = postgres.query(replica, PROMOTE)
-                elif not is_reachable(replica.peers[primary.name]):
-                    # On a busy machine, the primary may seem gone before the table has arrived.
-                    should_promote = postgres.query(replica, "select to_regclass('kv') is not null")
+                self.has_failed_over = postgres.query(replica, PROMOTE)
+
+    def wait_until_primary_is_lost(self, primary: Node, replica: Node) -> None:
+        while not self.stop_event.wait(WATCH_INTERVAL_S):
+            if is_reachable(replica.peers[primary.name]):  # This is the link that partitions cut.
+                continue
+            # On a busy machine, the primary may seem gone before the table has reached the replica.
+            with suppress(psycopg.Error):
+                if postgres.query(replica, "select to_regclass('kv') is not null"):
+                    return
 
     def unsettled(self, nodes: Sequence[Node]) -> str | None:
         return None if self.has_failed_over else super().unsettled(nodes)

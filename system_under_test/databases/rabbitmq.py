@@ -36,6 +36,11 @@ from hearsay import (
 COOKIE = "hearsay"
 QUEUE = "k0"  # The workload's first key.  Each queue has a leader of its own; faults aim at this.
 RAFT_SERVER = f"'%2F_{QUEUE}'"  # The name of that queue's process on each node.
+SMALL_VM = (
+    *("+S", "1", "+SDio", "2"),  # One scheduler, and two threads for I/O.
+    *("+sbwt", "none", "+sbwtdcpu", "none", "+sbwtdio", "none"),  # No busy waiting.
+    *("+Q", "4096"),  # Few ports.
+)
 PERSISTENT = BasicProperties(delivery_mode=DeliveryMode.Persistent)
 ARGUMENTS = {
     # By default, RabbitMQ 4 drops a message that was delivered 20 times.
@@ -96,7 +101,10 @@ def find_erl() -> Path:
 
 
 def evaluate(node: Node, expression: str, timeout_s: int = 2) -> str:
-    """Return the value of an Erlang expression on the node.  `rabbitmqctl` would start a VM."""
+    """Return the value of an Erlang expression on the node.  `rabbitmqctl` would start a VM.
+
+    A pattern that does not match, as in `ok = f()`, raises RuntimeError.
+    """
     answer = node.run(
         find_erl().with_name("erl_call"),
         *("-address", f"{node.host}:{node.port('erlang')}", "-c", COOKIE),
@@ -126,9 +134,11 @@ class RabbitMQ(Replicated, Reconfigurable):
     wal_bytes: int = 16_000_000
 
     def command(self, node: Node) -> list[str]:
-        # This script changes the user and writes to /var, so we start the VM as it would.
+        # `rabbitmq-server` is a wrapper that changes the user and writes to /var, so we start the
+        # VM ourselves.  The real script lies beside the wrapper's target, and links into the home.
         wrapper = Path(find_program("rabbitmq-server", package="rabbitmq-server")).resolve()
-        home = wrapper.with_name("rabbitmq-server").resolve().parents[1]
+        real_script = wrapper.with_name("rabbitmq-server").resolve()
+        home = real_script.parents[1]
         if self.queues == "mirrored" and not any(home.glob("plugins/rabbit-3.*")):
             raise FileNotFoundError("mirrored queues need RabbitMQ 3; version 4 has none")
         (node.directory / "rabbitmq.config").write_text(self.config(node))
@@ -149,8 +159,8 @@ class RabbitMQ(Replicated, Reconfigurable):
         return [
             str(find_erl()),
             *(arg for name, value in environment.items() for arg in ("-env", name, str(value))),
-            *("+S", "1", "+SDio", "2", "+sbwt", "none", "+sbwtdcpu", "none", "+sbwtdio", "none"),
-            *("+Q", "4096", "-noinput", "-sname", f"rabbit@{node.name}", "-setcookie", COOKIE),
+            *SMALL_VM,
+            *("-noinput", "-sname", f"rabbit@{node.name}", "-setcookie", COOKIE),
             *("-kernel", "inet_dist_listen_min", port, "inet_dist_listen_max", port),
             *("-kernel", "prevent_overlapping_partitions", "false"),
             # By default, a partition is noticed after a minute: later than most faults end.
@@ -162,6 +172,7 @@ class RabbitMQ(Replicated, Reconfigurable):
     def config(self, node: Node) -> str:
         """Return the settings as Erlang terms; translating a rabbitmq.conf slows each start."""
         members = ", ".join(f"rabbit@{name}" for name in node.members)
+        # `ra` is RabbitMQ's Raft library, and `aten` is its failure detector.
         return f"""[
           {{rabbit, [
             {{loopback_users, []}},
@@ -225,7 +236,8 @@ class RabbitMQ(Replicated, Reconfigurable):
     def add_node(self, node: Node, nodes: Sequence[Node]) -> None:
         del nodes
         grow = 'rabbit_quorum_queue:grow(node(), <<".*">>, <<".*">>, all)'
-        evaluate(node, f"[] = [Error || {{_, {{error, _, _}} = Error}} <- {grow}]", timeout_s=10)
+        errors = f"[Error || {{_, {{error, _, _}} = Error}} <- {grow}]"
+        evaluate(node, f"[] = {errors}", timeout_s=10)
 
 
 system = RabbitMQ()

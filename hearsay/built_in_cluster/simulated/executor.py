@@ -253,7 +253,7 @@ class SimulatedExecutor:
 
     def _poll_leader(self, _: object) -> None:
         leader = _run_sync(self._cluster.leader())
-        if leader is not None and self._leader_tracker.is_new(leader):
+        if leader is not None and self._leader_tracker.record_leader(leader):
             self._notify_driver(TriggerEvent(BecomesLeader, leader))
         self._scheduler.call_at(self._now + LEADER_POLL_INTERVAL, self._poll_leader)
 

@@ -29,16 +29,16 @@ class TraceRecorder:
         path: Path,
         now_ns: Callable[[], int],
         on_error: Callable[[StorageError], None],
-        free_space: Callable[[], bool] = lambda: False,
+        try_to_free_space: Callable[[], bool] = lambda: False,
     ) -> None:
         """Open the trace.
 
-        ``free_space`` is called when the disk is full, and returns whether it freed any space.
+        ``try_to_free_space`` is called when the disk is full, and returns whether it freed space.
 
         Raises:
             StorageError: The file cannot be opened.
         """
-        self._free_space = free_space
+        self._try_to_free_space = try_to_free_space
         self._path = path
         self._on_error = on_error
         self._now_ns = now_ns
@@ -64,21 +64,21 @@ class TraceRecorder:
             raise
 
     def _write(self, lines: bytes) -> None:
-        try:
-            written = os.write(self._fd, lines)
-        except OSError as error:
-            if error.errno not in (errno.ENOSPC, errno.EDQUOT) or not self._free_space():
+        while lines:
+            try:
+                written = os.write(self._fd, lines)
+            except OSError as error:
+                is_full = error.errno in (errno.ENOSPC, errno.EDQUOT)
+                if is_full and self._try_to_free_space():
+                    continue
                 raise StorageError(f"{self._path}: {error.strerror}") from error
-            written = 0
-        if written == len(lines):
-            return
-        # A short write means that the disk is full.  If nothing was written, space is freed
-        # already.
-        if written and not self._free_space():
-            raise StorageError(
-                f"{self._path}: the disk had room for only {written} of {len(lines)} bytes"
-            )
-        self._write(lines[written:])
+
+            # A short write also means that the disk is full.
+            if written < len(lines) and not self._try_to_free_space():
+                raise StorageError(
+                    f"{self._path}: the disk had room for only {written} of {len(lines)} bytes"
+                )
+            lines = lines[written:]
 
     def close(self) -> None:
         os.close(self._fd)

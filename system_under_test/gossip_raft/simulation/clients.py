@@ -238,4 +238,4 @@ async def _read_log(gateway: GatewayService) -> CallOutcome:
     # The gateway returns only texts, without terms or indexes, so this stands for both.
     nowhere = LogIndex(0)
     entry = Entry(Term(0), nowhere, None, tuple(map(Raw, raw.texts)))
-    return CallAnswered(LogEntries((entry,), nowhere, Compacted(nowhere, raw.first)))
+    return CallAnswered(LogEntries((entry,), nowhere, Compacted(nowhere, raw.dropped_count)))

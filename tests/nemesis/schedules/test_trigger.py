@@ -84,11 +84,16 @@ def test_glob_with_a_slash_starts_at_the_directory_of_the_node(glob: str, matche
 
 def test_leader_is_new_if_it_is_another_or_has_restarted() -> None:
     succession = LeaderTracker()
-    assert [succession.is_new(node) for node in (N0, N0, N1, N1)] == [False, False, True, False]
+    assert [succession.record_leader(node) for node in (N0, N0, N1, N1)] == [
+        False,
+        False,
+        True,
+        False,
+    ]
     succession.record_restart(N0)
-    assert not succession.is_new(N1)
+    assert not succession.record_leader(N1)
     succession.record_restart(N1)
-    assert succession.is_new(N1)
+    assert succession.record_leader(N1)
 
 
 def test_starting_node_can_be_hit_but_makes_no_majority() -> None:

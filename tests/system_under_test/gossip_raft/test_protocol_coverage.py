@@ -258,7 +258,7 @@ GUARDS: Final[dict[str, dict[str, tuple[str, ...]]]] = {
             "test_whoever_pulls_from_us_is_no_source_even_if_it_seems_ahead",
         ),
         "the leader, else whoever is strictly ahead": (
-            "test_the_leader_is_the_source_if_it_is_within_reach",
+            "test_without_the_leader_the_source_is_a_node_that_is_ahead",
             "test_among_equal_sources_the_one_with_fewer_children_is_chosen",
             "golden/keeps_up_without_link_to_leader",
         ),

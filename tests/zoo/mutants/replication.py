@@ -279,19 +279,18 @@ class PullsInCircles(KeepsStuckSource, Patched):
     Revealed by: nodes that never converge.
     """
 
-    patches = (Patch(Puller, "_may_chain", "self._gossip.pulls_from_us(peer)", "False"),)
+    patches = (
+        Patch(Puller, "_is_usable_without_cycle", "self._gossip.pulls_from_us(peer)", "False"),
+    )
 
     def choose_sync_source(
         self,
         own_last: Position,
-        leader: GossipRecord | None,
         candidates: Collection[GossipRecord],
         rtts: Mapping[NodeId, Nanos],
         lag_max: int,
     ) -> NodeId | None:
         del rtts, lag_max
-        if leader is not None:
-            return leader.node
         eligible = [record for record in candidates if record.last >= own_last]
         return min((record.node for record in eligible), default=None)
 

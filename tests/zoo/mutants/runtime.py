@@ -147,7 +147,7 @@ class DropsRetry(FileStorage):
     """
 
     def _schedule_retry(self, callback: Callable[[], None]) -> None:
-        if self._timer is None:
+        if self._retry_timer is None:
             super()._schedule_retry(callback)
 
 

@@ -19,7 +19,10 @@ def _snapshot_at(index: str) -> tuple[Patch, ...]:
     """Return patches that label snapshots with ``index``, in which {0} is the node's state."""
     return (
         Patch(
-            Node, "_snapshot_if_due", "state.applied_index == self._last_snapshot_check", "False"
+            Node,
+            "_snapshot_if_due",
+            "state.applied_index == self._snapshot_checked_at_index",
+            "False",
         ),
         Patch(Node, "_snapshot_is_due", "state.applied_index", index.format("state")),
         Patch(

@@ -98,6 +98,6 @@ class TriggerEventWatcher:
     async def _follow_leader(self) -> None:
         while True:
             leader = await self._leader()
-            if leader is not None and self._leader_tracker.is_new(leader):
+            if leader is not None and self._leader_tracker.record_leader(leader):
                 self._report(TriggerEvent(BecomesLeader, leader))
             await pause(LEADER_INTERVAL_S)

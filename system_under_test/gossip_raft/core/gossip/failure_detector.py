@@ -2,10 +2,19 @@
 
 from __future__ import annotations
 
+from typing import NamedTuple
+
 from hearsay.base.names import NodeId
 from hearsay.base.units import Nanos
 from hearsay.system_under_test.gossip_raft.core.config import HeartbeatMode
 from hearsay.system_under_test.gossip_raft.core.state import NodeState
+
+
+class Probe(NamedTuple):
+    """A suspected node, and the peers that are asked to probe it for us."""
+
+    suspect: NodeId
+    helpers: tuple[NodeId, ...]
 
 
 class FailureDetector:
@@ -21,7 +30,7 @@ class FailureDetector:
     def __init__(self, state: NodeState) -> None:
         self._state = state
         self._last_alive_at: dict[NodeId, Nanos] = dict.fromkeys(state.peers, state.now)
-        self._probed_at: dict[NodeId, Nanos] = {}
+        self._suspected_since: dict[NodeId, Nanos] = {}
         self._probe_requests: dict[NodeId, dict[NodeId, Nanos]] = {}
         """The pending probe requests: for each node to probe, who asked us, and when."""
         self.unreachable: tuple[NodeId, ...] = ()
@@ -39,37 +48,35 @@ class FailureDetector:
     def mark_alive(self, node: NodeId) -> None:
         """Note a sign of life of ``node``, which clears any suspicion of it."""
         self._last_alive_at[node] = self._state.now
-        if self._probed_at and self._probed_at.pop(node, None) is not None:
+        if node in self._suspected_since:
+            del self._suspected_since[node]
             self.unreachable = tuple(n for n in self.unreachable if n != node)
 
     def forget(self, node: NodeId) -> None:
         """Stop tracking ``node``, a non-member whose gossip record we no longer keep."""
         self._last_alive_at.pop(node, None)
 
-    def tick(self) -> list[tuple[NodeId, tuple[NodeId, ...]]]:
-        """Update which peers are unreachable, and return the probes to send now.
-
-        Each probe is a pair: the suspected node, and the peers that are asked to probe it for us.
-        """
+    def tick(self) -> list[Probe]:
+        """Update which peers are unreachable, and return the probes to send now."""
         state, config = self._state, self._state.config
         suspected = self.suspected
         if not suspected and not self.unreachable:
             return []
-        for peer in tuple(self._probed_at):
+        for peer in tuple(self._suspected_since):
             if peer not in suspected:
-                del self._probed_at[peer]  # It is no longer a member.
+                del self._suspected_since[peer]  # It is no longer a member.
 
-        probes = 0 if config.heartbeats is HeartbeatMode.PLAIN else config.indirect_probes
-        others = [peer for peer in state.peers if peer not in suspected]
+        uses_probes = config.heartbeats is not HeartbeatMode.PLAIN and config.indirect_probes > 0
+        trusted = [peer for peer in state.peers if peer not in suspected]
         unreachable: list[NodeId] = []
-        due: list[tuple[NodeId, tuple[NodeId, ...]]] = []
+        due: list[Probe] = []
         for peer in suspected:
-            probed_at = self._probed_at.setdefault(peer, state.now)
-            waited = Nanos(state.now - probed_at)
-            if not probes or state.rules.is_unreachable(waited, config.request_timeout_ns):
+            waited = Nanos(state.now - self._suspected_since.setdefault(peer, state.now))
+            if not uses_probes or state.rules.is_unreachable(waited, config.request_timeout_ns):
                 unreachable.append(peer)
-            elif probed_at == state.now:  # We have only just begun to suspect it.
-                due.append((peer, tuple(state.rng.sample(others, min(probes, len(others))))))
+            elif waited == 0:  # We have only just begun to suspect it.
+                helpers = state.rng.sample(trusted, min(config.indirect_probes, len(trusted)))
+                due.append(Probe(peer, tuple(helpers)))
         self.unreachable = tuple(unreachable)
         return due
 

@@ -6,6 +6,8 @@ import math
 from collections import deque
 from typing import Final
 
+from msgspec import Struct
+
 from hearsay.base.names import NodeId
 from hearsay.base.units import Nanos
 from hearsay.system_under_test.gossip_raft.core.config import HeartbeatMode
@@ -27,7 +29,25 @@ from hearsay.system_under_test.gossip_raft.core.state import NodeState
 from hearsay.system_under_test.gossip_raft.core.types import RequestId, Term
 
 NON_MEMBERS_MAX: Final = 32
-"""The maximum number of non-members that a node remembers."""
+"""The maximum number of non-members that a node remembers; a guess."""
+
+
+class RecordNews(Struct, gc=False):
+    """A gossip record that has changed, or that of a leader which has shown a sign of life.
+
+    In the second case, ``old`` is ``new``.
+    """
+
+    old: GossipRecord | None
+    new: GossipRecord
+
+
+class _Round(Struct, gc=False):
+    """Some heartbeats that were sent together; ``leader_term`` is ``None`` unless we led."""
+
+    first_request: RequestId
+    sent_at: Nanos
+    leader_term: Term | None
 
 
 class Gossip:
@@ -52,6 +72,7 @@ class Gossip:
         self.failure_detector = FailureDetector(state)
         self.response_times = ResponseTimes()
         self.peers = frozenset(state.peers)
+        """The same as ``state.peers``, but as a set, for speed."""
         self.wake_at = state.now
         self._peer_versions = PeerVersions(self.records)
         self._last_heard_at: dict[NodeId, Nanos] = {}
@@ -72,9 +93,8 @@ class Gossip:
         self._digest_cache: tuple[Digest, ...] | None = None
         """The digests of all gossip records, cached for the current batch of outgoing messages."""
         self._shuffled_peers: list[NodeId] = []
-        self._rounds: deque[tuple[RequestId, Nanos, Term | None]] = deque()
-        """The recent rounds of heartbeats, as (first request ID, time, our term if we led)."""
-        self._timeout = state.config.election_timeout_min_ns
+        self._rounds: deque[_Round] = deque()
+        self._election_timeout_ns = state.config.election_timeout_min_ns
         self._is_plain = state.config.heartbeats is HeartbeatMode.PLAIN
         self._order_members()
         state.membership_callbacks.append(self._on_membership_change)
@@ -100,66 +120,64 @@ class Gossip:
             self._forget_record(node)
         return bool(silent)
 
-    def on_message(self, message: Message) -> list[tuple[GossipRecord | None, GossipRecord]]:
-        """Merge the gossip in a peer's message.
-
-        Return an (old, new) pair for each record that changed. A leader's record is included even
-        if it is unchanged, as both old and new, whenever the leader's heartbeat count has grown.
-        """
+    def on_message(self, message: Message) -> list[RecordNews]:
+        """Merge the gossip in a peer's message, and return what is new."""
         state = self._state
         records = self.records
         source = NodeId(message.source)
         self._last_heard_at[source] = state.now
         self.failure_detector.mark_alive(source)
 
-        changed: list[tuple[GossipRecord | None, GossipRecord]] = []
+        news: list[RecordNews] = []
         is_current_incarnation = True
         for new in message.gossip:
             node = new.node
             old = records.get(node)
-            if new is old or node == state.id or not (node in self.peers or node == source):
+            if new is old:
+                continue  # This is only a shortcut for the simulator, whose nodes share objects.
+            if node == state.id or not (node in self.peers or node == source):
                 continue  # Skip our own record, and second-hand records of non-members.
-            merged = new if old is None else state.rules.merge_records(old, new)
-            if merged is old:
-                if node == source and new.incarnation != merged.incarnation:
-                    is_current_incarnation = False  # The sender has restarted since it sent this.
-                continue
 
-            # The record is new. If its node has restarted, that node's beats begin again, and it
-            # has lost the records that it had.
-            beat = 0
-            if old is not None and old.incarnation == merged.incarnation:
-                beat = self._digests[node].beat
-            elif old is not None:
-                self._peer_versions.forget(node)
-            records[node] = merged
-            self.update_count += 1
-            self._digests[node] = Digest(node, merged.incarnation, merged.counter, beat)
-            self.failure_detector.mark_alive(node)
-            changed.append((old, merged))
-            if state.id in merged.unreachable:
-                self.send_heartbeats((node,))  # Show that node that we are reachable after all.
+            newest = new if old is None else state.rules.merge_records(old, new)
+            if newest is not old:
+                self._store_record(old, newest)
+                news.append(RecordNews(old, newest))
+            elif node == source and new.incarnation != newest.incarnation:
+                is_current_incarnation = False  # The sender has restarted since it sent this.
 
         if is_current_incarnation:
             self._hears_us[source] = message.hears
             self._peer_versions.on_message(message)
-        self._merge_digests(source, message.digest, changed)
+        self._merge_digests(source, message.digest, news)
         requesters = self.failure_detector.pop_probe_requesters(source)
         if requesters:
             self.send_heartbeats(requesters)
-        return changed
+        return news
+
+    def _store_record(self, old: GossipRecord | None, new: GossipRecord) -> None:
+        node = new.node
+        # If the node has restarted, its beats begin again, and it has lost the records that it had.
+        beat = 0
+        if old is not None and old.incarnation == new.incarnation:
+            beat = self._digests[node].beat
+        elif old is not None:
+            self._peer_versions.forget(node)
+
+        self.records[node] = new
+        self.update_count += 1
+        self._digests[node] = Digest(node, new.incarnation, new.counter, beat)
+        self.failure_detector.mark_alive(node)
+        if self._state.id in new.unreachable:
+            self.send_heartbeats((node,))  # Show that node that we are reachable after all.
 
     def _merge_digests(
-        self,
-        source: NodeId,
-        digest: tuple[Digest, ...],
-        changed: list[tuple[GossipRecord | None, GossipRecord]],
+        self, source: NodeId, digest: tuple[Digest, ...], news: list[RecordNews]
     ) -> None:
         """Note that a node is alive if a peer reports a higher heartbeat count for it.
 
         Each ``Digest`` gives a node's heartbeat count and the version of its gossip record. We use
         the count only if we hold that version of the record. A sign of life from a leader must
-        reach the election logic, so the leader's record is then appended to ``changed``.
+        reach the election logic, so the leader's record is then added to ``news``.
         """
         digests = self._digests
         for theirs in digest:
@@ -174,8 +192,8 @@ class Gossip:
                 if node != source:
                     self.failure_detector.mark_alive(node)
                 record = self.records[node]
-                if record.leader == node and not any(new is record for _, new in changed):
-                    changed.append((record, record))
+                if record.leader == node and not any(known.new is record for known in news):
+                    news.append(RecordNews(record, record))
 
     def on_heartbeat(self, message: Message, heartbeat: Heartbeat) -> None:
         probe = heartbeat.probe
@@ -203,7 +221,8 @@ class Gossip:
             # With plain heartbeats, the leader calls everybody, and a follower usually nobody.
             # A node that lost its disk must hear from everybody, so it asks everybody (D8.6).
             # So does one without a leader, which may have to find a sync source (D6).
-            peers = state.peers if state.leader in (state.id, None) or state.recovering else ()
+            calls_everybody = state.leader in (state.id, None) or state.recovering
+            peers = state.peers if calls_everybody else ()
         else:
             peers = self._next_targets()
             peers += tuple(peer for peer in silent if peer not in peers)
@@ -224,8 +243,8 @@ class Gossip:
         """Send a heartbeat to each of ``peers`` now; return the lowest of their request IDs."""
         state, rounds = self._state, self._rounds
         first = state.outbox.next_request_id
-        rounds.append((first, state.now, state.term if state.is_leader else None))
-        while rounds[0][1] < state.now - self._timeout:
+        rounds.append(_Round(first, state.now, state.term if state.is_leader else None))
+        while rounds[0].sent_at < state.now - self._election_timeout_ns:
             rounds.popleft()
         for peer in peers:
             request = state.outbox.request(peer, heartbeat)
@@ -238,9 +257,9 @@ class Gossip:
         ``None`` means that we did not send it as the leader of this term, or that it is too old to
         matter.
         """
-        for first, sent, term in reversed(self._rounds):
-            if first <= request:
-                return sent if term == self._state.term else None
+        for sent in reversed(self._rounds):
+            if sent.first_request <= request:
+                return sent.sent_at if sent.leader_term == self._state.term else None
         return None
 
     def _next_targets(self) -> tuple[NodeId, ...]:
@@ -309,12 +328,12 @@ class Gossip:
             if type(body) is Heartbeat:
                 digest = self._full_digest()
             elif type(body) is HeartbeatReply:
-                digest = self._peer_versions.reply_digest(target, self._full_digest())
+                digest = self._peer_versions.take_reply_digests(target, self._full_digest())
         elif type(body) is HeartbeatReply and target in self._digests:
             digest = (*digest, self._digests[target])
 
         heard_at = self._last_heard_at.get(target)
-        hears = heard_at is not None and state.now - heard_at <= self._timeout
+        hears = heard_at is not None and state.now - heard_at <= self._election_timeout_ns
         return Message(state.id, target, request, state.term, records, body, digest, hears)
 
     def _full_digest(self) -> tuple[Digest, ...]:
@@ -333,7 +352,7 @@ class Gossip:
     def recently_heard(self, node: NodeId) -> bool:
         """Return whether we received a message from ``node`` during the last election timeout."""
         heard_at = self._last_heard_at.get(node)
-        return heard_at is not None and self._state.now - heard_at <= self._timeout
+        return heard_at is not None and self._state.now - heard_at <= self._election_timeout_ns
 
     def is_connected(self, peer: NodeId) -> bool:
         """Return whether ``peer`` and this node have both recently heard from each other."""
@@ -343,18 +362,18 @@ class Gossip:
 
     @property
     def reachable(self) -> tuple[NodeId, ...]:
-        """Return the peers that we heard from recently."""
-        since = self._recent_since()
+        """Return the peers that we heard from within the status window."""
+        since = self._status_window_start()
         heard = ((peer, self._last_heard_at.get(peer)) for peer in self._state.peers)
         return tuple(peer for peer, at in heard if at is not None and at >= since)
 
     @property
     def not_answering(self) -> tuple[NodeId, ...]:
-        """Return the peers that we keep calling, but that have not answered recently.
+        """Return the peers that we keep calling, but that have not answered for long.
 
-        The oldest unanswered heartbeat to such a peer is no longer recent, and the newest one is.
+        The status window begins between the oldest and the newest heartbeat that they owe us.
         """
-        since = self._recent_since()
+        since = self._status_window_start()
         silent = []
         for peer in self._state.peers:
             if span := self.response_times.unanswered_span(peer):
@@ -363,11 +382,14 @@ class Gossip:
                     silent.append(peer)
         return tuple(silent)
 
-    def _recent_since(self) -> int:
-        """Return the time an election timeout ago, or two rounds of heartbeats if that is more."""
+    def _status_window_start(self) -> int:
+        """Return when the *status window* began: the time on which ``Status`` reports.
+
+        It lasts an election timeout, or longer if we need more time to call each peer twice.
+        """
         state, config = self._state, self._state.config
         rounds = 2 * math.ceil(len(state.peers) / config.fanout)
-        return state.now - max(self._timeout, rounds * config.heartbeat_interval_ns)
+        return state.now - max(self._election_timeout_ns, rounds * config.heartbeat_interval_ns)
 
     def is_unreachable(self, peer: NodeId) -> bool:
         return peer in self.failure_detector.unreachable

@@ -5,6 +5,8 @@ from __future__ import annotations
 from collections.abc import Iterable, Mapping
 from typing import Final, TypeAlias
 
+from msgspec import Struct
+
 from hearsay.base.names import NodeId
 from hearsay.system_under_test.gossip_raft.core.messages import (
     PEER_REPLIES,
@@ -20,6 +22,11 @@ Version: TypeAlias = GossipRecord | Digest
 NO_DIGESTS: Final[Mapping[NodeId, Digest]] = {}
 
 
+class _Delivery(Struct, gc=False):
+    request: RequestId
+    records: tuple[GossipRecord, ...]
+
+
 class PeerVersions:
     """Tracks which gossip records each peer has, so that we need not send them again.
 
@@ -31,19 +38,19 @@ class PeerVersions:
 
     def __init__(self, records: Mapping[NodeId, GossipRecord]) -> None:
         """Keep a live view of ``records``: the latest gossip that this node has about each node."""
-        self._records = records
-        self._versions: dict[NodeId, dict[NodeId, Version]] = {}
+        self._own_records = records
+        self._known_to_have: dict[NodeId, dict[NodeId, Version]] = {}
         """The version of each node's gossip record that a peer is known to have, by peer."""
-        self._sent: dict[NodeId, tuple[RequestId, tuple[GossipRecord, ...]]] = {}
+        self._unconfirmed: dict[NodeId, _Delivery] = {}
         """The latest request to each peer that carried others' records, and those records."""
-        self._digests: dict[NodeId, dict[NodeId, Digest]] = {}
+        self._heartbeat_digests: dict[NodeId, dict[NodeId, Digest]] = {}
         """The digests that each peer sent in a heartbeat that we have not yet answered."""
 
     def forget(self, peer: NodeId) -> None:
         """Forget which gossip records ``peer`` has: it restarted, or is no longer a member."""
-        self._versions.pop(peer, None)
-        self._sent.pop(peer, None)
-        self._digests.pop(peer, None)
+        self._known_to_have.pop(peer, None)
+        self._unconfirmed.pop(peer, None)
+        self._heartbeat_digests.pop(peer, None)
 
     def on_message(self, message: Message) -> None:
         """Learn from ``message`` which gossip records its sender has.
@@ -52,17 +59,20 @@ class PeerVersions:
         """
         peer = NodeId(message.source)
         if type(message.body) is Heartbeat:  # A heartbeat lists the peer's whole map.
-            digests = self._digests[peer] = {digest.node: digest for digest in message.digest}
-            self._versions[peer] = dict(digests)
-        elif peer not in self._sent and len(message.gossip) <= 1:
-            return  # The message has only the peer's own record, which we never send back.
+            digests = {digest.node: digest for digest in message.digest}
+            self._heartbeat_digests[peer] = digests
+            self._known_to_have[peer] = dict(digests)
+        elif peer not in self._unconfirmed and len(message.gossip) <= 1:
+            # This is a shortcut. The message can confirm nothing, and has only the peer's own
+            # record, which we never send back.
+            return
 
         # The peer has the records of the request that it answers, and those that it sends itself.
-        versions = self._versions.setdefault(peer, {})
-        sent = self._sent.get(peer)  # This is (request ID, records).
-        if sent is not None and sent[0] == message.request and type(message.body) in PEER_REPLIES:
-            del self._sent[peer]
-            for record in sent[1]:
+        versions = self._known_to_have.setdefault(peer, {})
+        sent = self._unconfirmed.get(peer)
+        if sent and sent.request == message.request and type(message.body) in PEER_REPLIES:
+            del self._unconfirmed[peer]
+            for record in sent.records:
                 versions[record.node] = record
         for record in message.gossip:
             versions[record.node] = record
@@ -71,8 +81,8 @@ class PeerVersions:
         self, peer: NodeId, own: GossipRecord, members: Iterable[NodeId]
     ) -> tuple[GossipRecord, ...]:
         """Return our own gossip record, plus each member's record that ``peer`` may lack."""
-        versions = self._versions.get(peer, NO_DIGESTS)
-        records = self._records
+        versions = self._known_to_have.get(peer, NO_DIGESTS)
+        records = self._own_records
         delta = [own]
         for node in members:
             record = records.get(node)
@@ -88,18 +98,20 @@ class PeerVersions:
         self, peer: NodeId, request: RequestId, records: tuple[GossipRecord, ...]
     ) -> None:
         """Remember that ``request`` carries ``records``: a reply proves that ``peer`` has them."""
-        self._sent[peer] = request, records
+        self._unconfirmed[peer] = _Delivery(request, records)
 
-    def reply_digest(self, peer: NodeId, digest: tuple[Digest, ...]) -> tuple[Digest, ...]:
-        """Choose the digests (summaries of gossip records) for our reply to a peer's heartbeat.
+    def take_reply_digests(
+        self, peer: NodeId, our_digests: tuple[Digest, ...]
+    ) -> tuple[Digest, ...]:
+        """Choose those of ``our_digests`` that go into the reply to a peer's heartbeat.
 
-        ``digest`` is a tuple that summarizes our record of each node. We skip a node if the
-        heartbeat showed that the peer is up to date about it. We never skip the peer itself.
+        We skip a node if the heartbeat showed that the peer is up to date about it. We never skip
+        the peer itself: if it has lost its disk, it must learn which of its incarnations we know.
         """
-        digests = self._digests.pop(peer, NO_DIGESTS)
+        their_digests = self._heartbeat_digests.pop(peer, NO_DIGESTS)
         delta = []
-        for ours in digest:
-            theirs = digests.get(ours.node)
+        for ours in our_digests:
+            theirs = their_digests.get(ours.node)
             # The node is the same, so this compares incarnation, counter and beat.
             if theirs is None or ours.node == peer or (theirs is not ours and ours > theirs):
                 delta.append(ours)

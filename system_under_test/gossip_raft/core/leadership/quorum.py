@@ -16,11 +16,20 @@ class Quorum:
         self._state = state
         self._gossip = gossip
         self._last_contact_at: dict[NodeId, Nanos] = {}
-        self._leader_term = Term(0)
-        """The term for which ``_begin_term`` has last reset the contacts."""
+        self._contacts_term = Term(0)
+        """The term to which ``_last_contact_at`` belongs."""
         self._elected_at = state.now
         self.wake_at = state.now
         """The time at which to check the quorum, if we lead."""
+
+    def _reset_if_newly_elected(self) -> None:
+        """Give a new leader one election timeout to hear from a majority."""
+        state = self._state
+        if state.is_leader and self._contacts_term != state.term:
+            self._contacts_term = state.term
+            self._last_contact_at = {}
+            self._elected_at = state.now
+            self.wake_at = Nanos(state.now + state.config.election_timeout_min_ns)
 
     def record_contact(self, peer: NodeId, *, hears_us: bool) -> None:
         """Note a message from ``peer``.
@@ -28,8 +37,7 @@ class Quorum:
         ``hears_us`` is true if our messages reach that peer, too.
         """
         state = self._state
-        if self._leader_term != state.term:
-            self._begin_term()
+        self._reset_if_newly_elected()
         if state.is_leader and state.rules.is_active_peer(
             self._gossip.records.get(peer), state.term, hears_us=hears_us
         ):
@@ -38,7 +46,7 @@ class Quorum:
     def tick(self) -> None:
         """Step down if no majority was in contact for an election timeout (Raft's check quorum)."""
         state = self._state
-        self._begin_term()
+        self._reset_if_newly_elected()
         if not state.is_leader or state.now < self.wake_at:
             return
         timeout = state.config.election_timeout_min_ns
@@ -54,7 +62,7 @@ class Quorum:
         state = self._state
         if not state.is_leader:
             return ()
-        self._begin_term()
+        self._reset_if_newly_elected()
         timeout = state.config.election_timeout_min_ns
         silent = []
         for voter in state.membership.voters:
@@ -82,16 +90,9 @@ class Quorum:
             positions.append(state.last_durable)
 
         commit_point = rules.commit_point_from_positions(positions, len(membership.voters))
-        if commit_point is None or not state.commit_index < commit_point.index <= len(state.log):
+        if commit_point is None or commit_point.index <= state.commit_index:
             return
+        if commit_point.index > state.log.last.index:
+            return  # We cannot commit an entry that we do not have.
         if rules.may_commit(state.log[commit_point.index], state.term):
             state.commit_as_leader(commit_point.index)
-
-    def _begin_term(self) -> None:
-        """Give a new leader one election timeout to hear from a majority."""
-        state = self._state
-        if state.is_leader and self._leader_term != state.term:
-            self._leader_term = state.term
-            self._last_contact_at = {}
-            self._elected_at = state.now
-            self.wake_at = Nanos(state.now + state.config.election_timeout_min_ns)

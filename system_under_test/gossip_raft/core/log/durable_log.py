@@ -121,7 +121,7 @@ def recover(records: Iterable[tuple[int, Record | None]], end: int) -> Recovered
 
     if damaged_offset is not None:
         end = damaged_offset
-    if not replay.is_sealed:
+    if replay.awaits_seal:  # This is rule 4.
         raise DamagedLog(end, "the log's initial snapshot is damaged")
     state = DurableState(replay.hard, tuple(replay.log), base=replay.base)
     return RecoveredLog(
@@ -137,7 +137,7 @@ def rewritten_records(
     owner: Owner, state: DurableState, snapshot: SnapshotName | None
 ) -> tuple[Record, ...]:
     """Return the records of a rewritten log that holds ``state`` and refers to ``snapshot``."""
-    persist = Persist(state.hard, None, state.log)
+    persist = Persist(hard=state.hard, truncate_from=None, entries=state.log)
     return (owner, Base(state.base, snapshot), persist, Sealed())
 
 
@@ -158,8 +158,8 @@ class _Replay:
         self.log: list[Entry] = []
         self.base = ORIGIN
         self.snapshot: SnapshotName | None = None
-        self.is_sealed = True
-        """False only between ``Base`` and ``Sealed``, which only a rewritten log has."""
+        self.awaits_seal = False
+        """True only between ``Base`` and ``Sealed``, which only a rewritten log has."""
         self._record_count = 0
 
     def add(self, offset: int, record: Record) -> None:
@@ -176,15 +176,16 @@ class _Replay:
             case Owner():
                 self.owner = record
             case Base(position=position, snapshot=snapshot):
-                self.base, self.snapshot, self.is_sealed = position, snapshot, False
+                self.base, self.snapshot, self.awaits_seal = position, snapshot, True
             case Sealed():
-                self.is_sealed = True
+                self.awaits_seal = False
             case Persist():
                 self._persist(record)
             case _:
                 assert_never(record)
 
     def _persist(self, persist: Persist) -> None:
+        """Apply a stored write. It has no snapshot, since that would have rewritten the log."""
         if persist.truncate_from is not None:
             del self.log[persist.truncate_from - self.base.index - 1 :]
         self.log.extend(persist.entries)

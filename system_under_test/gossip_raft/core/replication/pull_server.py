@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from dataclasses import dataclass
-from typing import Final
+from typing import Final, NamedTuple
 
 from hearsay.base.names import NodeId
 from hearsay.base.units import Nanos
@@ -29,7 +29,7 @@ from hearsay.system_under_test.gossip_raft.core.types import (
 )
 
 LARGE_ANSWER_BYTES: Final = 64 * 1024
-"""An answer of this size is more likely to be slow than to be lost."""
+"""An answer of this size is more likely to be slow than to be lost; a guess."""
 
 
 @dataclass(slots=True)
@@ -48,6 +48,13 @@ class PendingPull:
     deadline: Nanos
 
 
+class _LargeAnswer(NamedTuple):
+    """An answer with the entries after ``previous``, whose call is open until ``open_until``."""
+
+    previous: Position
+    open_until: Nanos
+
+
 class PullServer:
     """The part of a node that answers other nodes' pulls. Every node does so, whatever its role.
 
@@ -60,13 +67,15 @@ class PullServer:
         self._state = state
         self._snapshots = SnapshotSource(state)
         self._pending: dict[NodeId, PendingPull] = {}
-        self._large_answers: dict[NodeId, tuple[Position, Nanos]] = {}
-        """The position that each puller's last large answer follows, and the end of its call."""
-        self._last_checked: tuple[Position, LogIndex, Term] | None = None
-        """Our log end, commit index and term when we last checked the unanswered pulls."""
+        self._large_answers: dict[NodeId, _LargeAnswer] = {}
+        """The last large answer that we sent to each puller."""
+        # Our log end, commit index and term when we last checked the unanswered pulls.
+        self._checked_last: Position | None = None
+        self._checked_commit = LogIndex(0)
+        self._checked_term = Term(0)
         self.wake_at = NEVER
-        self.has_pending = False
-        """True if peers may be waiting for entries or snapshots; see ``answer_due_pulls``."""
+        self.has_work = False
+        """False if no pull waits and no snapshot transfer can expire; see ``answer_due_pulls``."""
 
     def on_pull(self, message: Message, request: PullEntries) -> None:
         """Hold a pull until we have something new to send. It replaces the sender's older pull."""
@@ -74,11 +83,11 @@ class PullServer:
         deadline = Nanos(self._state.now + wait)
         pull = PendingPull(message.request, request, message.term, deadline)
         self._pending[NodeId(message.source)] = pull
-        self._last_checked = None
-        self.has_pending = True
+        self._checked_last = None  # The new pull has not been checked.
+        self.has_work = True
 
     def on_pull_snapshot(self, message: Message, request: PullSnapshot) -> None:
-        self.has_pending = True
+        self.has_work = True
         chunk = self._snapshots.chunk_for(NodeId(message.source), request)
         if chunk is not None:
             self._state.outbox.answer(message.source, message.request, chunk)
@@ -88,20 +97,21 @@ class PullServer:
         if self._snapshots.transfers:
             self._snapshots.tick()
         if not self._pending:
-            self.has_pending = bool(self._snapshots.transfers)
+            self.has_work = bool(self._snapshots.transfers)
             return
 
         # This runs after every message, so return early if nothing has changed since the last time.
-        state, seen = self._state, self._last_checked
+        state = self._state
         if (
-            seen is not None
-            and state.log.last is seen[0]
-            and state.known_commit_index == seen[1]
-            and state.term == seen[2]
+            state.log.last is self._checked_last
+            and state.known_commit_index == self._checked_commit
+            and state.term == self._checked_term
             and state.now < self.wake_at
         ):
             return
-        self._last_checked = (state.log.last, state.known_commit_index, state.term)
+        self._checked_last = state.log.last
+        self._checked_commit = state.known_commit_index
+        self._checked_term = state.term
 
         # A puller that lacks only our commit point waits briefly, in case entries can go with it.
         commit_deadline = Nanos(state.now + state.config.commit_notice_delay_ns)
@@ -122,14 +132,22 @@ class PullServer:
     def _answer(self, puller: NodeId, pull: PendingPull) -> None:
         state, answer = self._state, self._build_answer(pull)
         if type(answer) is PulledEntries and _is_large(answer):
-            # Do not repeat a large answer while the call that carries its first copy is open.
-            # An entry of 4 MB takes 400 ms on its way, and the puller asks three more times
-            # meanwhile. Four copies would block the link for long enough to cause an election.
-            previous, open_until = self._large_answers.get(puller, (None, state.now))
-            if previous == answer.previous and state.now < open_until:
+            if self._is_on_its_way(puller, answer):
                 return
-            self._large_answers[puller] = (answer.previous, Nanos(state.now + pull.body.timeout))
+            open_until = Nanos(state.now + pull.body.timeout)
+            self._large_answers[puller] = _LargeAnswer(answer.previous, open_until)
         state.outbox.answer(puller, pull.request, answer)
+
+    def _is_on_its_way(self, puller: NodeId, answer: PulledEntries) -> bool:
+        """Return whether a call that is still open carries a copy of this large answer.
+
+        An entry of 4 MB takes 400 ms on its way, and the puller asks three more times meanwhile.
+        Four copies would block the link for long enough to cause an election.
+        """
+        sent = self._large_answers.get(puller)
+        if sent is None:
+            return False
+        return sent.previous == answer.previous and self._state.now < sent.open_until
 
     def _is_due(self, pull: PendingPull) -> bool:
         state = self._state

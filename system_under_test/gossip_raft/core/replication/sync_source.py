@@ -14,6 +14,7 @@ from __future__ import annotations
 
 from collections.abc import Collection, Mapping
 from dataclasses import dataclass, field
+from typing import NamedTuple
 
 from hearsay.base.names import NodeId
 from hearsay.base.units import Nanos
@@ -108,43 +109,68 @@ def choose_within_limits(
     3. The best source with room: fewest hops from the leader, then nearest, then fewest children.
     4. The leader, although it has no room.
     """
-    leader = tree.leader
-    current = tree.sources.get(own)
-    if tree.has_capacity(leader, own):
-        return leader
+    if tree.has_capacity(tree.leader, own):
+        return tree.leader
 
-    # If our source is within the limits and not behind us, only a much nearer one may replace it.
-    own_depth = tree.depth(own)
-    records = {record.node: record for record in usable}
-    best: tuple[int, int, int, int] | None = None
-    chosen, keeps_current = leader, False
-    if current is not None and own_depth is not None and current in records:
-        keeps_current = records[current].last >= last
-    if current is not None and keeps_current:
-        chosen = current
-        current_rtt = rtts.get(current)
+    candidates = list(usable)
+    kept = _current_source_if_sound(tree, own, last, usable)
+    if kept is not None:
         much_nearer = tree.rules.is_much_nearer
-        usable = [record for record in usable if much_nearer(rtts.get(record.node), current_rtt)]
+        candidates = [
+            other for other in usable if much_nearer(rtts.get(other.node), rtts.get(kept))
+        ]
 
-    for record in usable:
-        node = record.node
-        depth = tree.depth(record.node)
-        if depth is None or node == leader or tree.has_ancestor(node, own):
-            continue
-        if not tree.rules.may_chain_at(depth + 1, tree.depth_max):
-            continue
-        if not tree.has_capacity(node, own):
-            continue
+    def rank(node: NodeId) -> _Rank:
+        return _Rank(
+            depth=tree.depth(node) or 0,
+            # Round distances to powers of two, so that the number of children breaks near ties.
+            rtt_bucket=rtts.get(node, Nanos(0)).bit_length(),
+            children=len(tree.children.get(node, ())),
+            member_order=tree.members.index(node),
+        )
 
-        # A source must be ahead of us or nearer to the leader, so that no cycle forms (rule 1).
-        is_shallower = own_depth is None or depth < own_depth
-        is_ahead = record.last > last and not keeps_current
-        if not (is_ahead or (record.last >= last and is_shallower)):
-            continue
+    eligible = (
+        other.node
+        for other in candidates
+        if _may_pull_from(tree, own, last, other, has_sound_source=kept is not None)
+    )
+    return min(eligible, key=rank, default=kept or tree.leader)
 
-        # Round distances to powers of two, so that the number of children breaks near ties.
-        rtt_bucket = rtts.get(node, Nanos(0)).bit_length()
-        key = (depth, rtt_bucket, len(tree.children.get(node, ())), tree.members.index(node))
-        if best is None or key < best:
-            best, chosen = key, node
-    return chosen
+
+class _Rank(NamedTuple):
+    """The sort key of a possible source: the lowest is the best."""
+
+    depth: int
+    rtt_bucket: int
+    children: int
+    member_order: int
+
+
+def _current_source_if_sound(
+    tree: SyncTree, own: NodeId, last: Position, usable: Collection[GossipRecord]
+) -> NodeId | None:
+    """Return the source of ``own`` if it is within the limits, usable, and not behind us."""
+    current = tree.sources.get(own)
+    if tree.depth(own) is None:
+        return None
+    is_sound = any(record.node == current and record.last >= last for record in usable)
+    return current if is_sound else None
+
+
+def _may_pull_from(
+    tree: SyncTree, own: NodeId, last: Position, other: GossipRecord, *, has_sound_source: bool
+) -> bool:
+    """Return whether ``own`` may pull from the follower ``other``, within the limits."""
+    depth = tree.depth(other.node)
+    if depth is None or other.node == tree.leader or tree.has_ancestor(other.node, own):
+        return False
+    if not tree.rules.may_chain_at(depth + 1, tree.depth_max):
+        return False
+    if not tree.has_capacity(other.node, own) or other.last < last:
+        return False
+
+    own_depth = tree.depth(own)
+    if own_depth is None or depth < own_depth:
+        return True
+    # A deeper source must be ahead of us (rule 1), and never replaces a sound one (rule 2).
+    return other.last > last and not has_sound_source

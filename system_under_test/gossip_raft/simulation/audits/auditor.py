@@ -37,15 +37,26 @@ from hearsay.system_under_test.gossip_raft.simulation.scheduler import Scheduler
 
 
 class LogPrefix(NamedTuple):
-    """A log that ends with ``entry``, after the log that ends at ``previous``.
+    """One node of the tree ``Auditor.logs``: an entry, and the position of the one before it.
 
-    ``membership`` is the latest one in it, and ``change_index`` the index of the entry that set it.
+    Following ``previous`` gives the whole log; the root has no entry. ``membership`` is the latest
+    one in that log, and ``change_index`` the index of the entry that set it.
     """
 
     entry: Entry | None
     previous: Position
     membership: Membership
     change_index: int
+
+
+class DiskStates(NamedTuple):
+    """The states that a node may find when it starts."""
+
+    durable: DurableState
+    being_written: DurableState | None = None
+
+    def allow(self, found: DurableState) -> bool:
+        return found in (self.durable, self.being_written)
 
 
 class Auditor:
@@ -62,8 +73,7 @@ class Auditor:
         states: The state machine at some of the indexes, as the first node to get there had it.
         snapshots: Every snapshot that was taken.
         latest_records: The last gossip record that each node has sent about itself.
-        on_disk: The states that each node may find when it starts: the one that is durable, and
-            the one that it is writing, if any.
+        on_disk: What each node's disk holds.
         trusts_clocks: False once a fault has hit a clock, after which a lease may be wrong.
     """
 
@@ -79,16 +89,16 @@ class Auditor:
         self.cluster: Final = cluster
         self.parts: Final = parts
         self.limits: Final = limits
-        self.logs: Final = {ORIGIN: LogPrefix(None, ORIGIN, Membership(tuple(nodes)), 0)}
+        self.logs: Final = {
+            ORIGIN: LogPrefix(None, ORIGIN, Membership(tuple(nodes)), change_index=0)
+        }
         self.committed: Final = [ORIGIN]
         self.applied_index = 0
         self.sequences: Final[dict[ClientId, int]] = {}
         self.states: Final[dict[int, Image]] = {}
         self.snapshots: Final[dict[Position, Snapshot]] = {}
         self.latest_records: Final[dict[str, GossipRecord]] = {}
-        self.on_disk: Final[dict[NodeId, tuple[DurableState, ...]]] = dict.fromkeys(
-            nodes, (DurableState(),)
-        )
+        self.on_disk: Final = dict.fromkeys(nodes, DiskStates(DurableState()))
         self.trusts_clocks = True
         self.on_violation: Callable[[], None] = lambda: None
         self._steps = 0
@@ -134,10 +144,11 @@ class Auditor:
             self._is_on = False
             self._crash = f"{type(error).__name__}: {error} ({_location(error)})"
 
-    def is_due(self, situation: Hashable) -> bool:
-        """Return whether a costly audit is due: the 1st, 2nd, 4th, 8th ... time of ``situation``.
+    def count_and_sample(self, situation: Hashable) -> bool:
+        """Count one more ``situation``, and return true the 1st, 2nd, 4th, 8th ... time.
 
-        So rare situations are always audited, and common ones cost little.
+        A costly audit runs only then. So rare situations are always audited, and common ones cost
+        little.
         """
         count = self._occurrences[situation] = self._occurrences[situation] + 1
         return count.bit_count() == 1  # The count is a power of two.
@@ -146,19 +157,24 @@ class Auditor:
         return position.index < len(self.committed) and self.committed[position.index] == position
 
     def ancestor(self, position: Position, index: int) -> Position:
-        """Return the position at ``index`` in the log up to ``position``, or else its end."""
+        """Return the position at ``index`` in the log that ends at ``position``.
+
+        If that log is shorter, return ``position``.
+        """
         while position.index > index:
             position = self.logs[position].previous
         return position
 
-    def transmit(self, message: Message, round_trip: Callable[[Message], Message]) -> Message:
+    def pass_through_codec(
+        self, message: Message, encode_and_decode: Callable[[Message], Message]
+    ) -> Message:
         """Return ``message`` as its target decodes it, and audit that it is unchanged.
 
         Raises:
             CodecError: It cannot be encoded or decoded.
         """
         try:
-            decoded = round_trip(message)
+            decoded = encode_and_decode(message)
         except CodecError as error:
             self.run(message.source, _fail_codec, message, str(error))
             raise

@@ -4,10 +4,8 @@ from __future__ import annotations
 
 import random
 from collections.abc import Callable, Hashable
-from dataclasses import replace
-from itertools import chain
 from string import digits
-from typing import Final
+from typing import Final, NamedTuple
 
 from hearsay.base.units import SECOND, Nanos
 from hearsay.nemesis.conditions import Tearing
@@ -16,15 +14,19 @@ from hearsay.system_under_test.gossip_raft.core.log.durable_log import Owner
 from hearsay.system_under_test.gossip_raft.core.log.image import MalformedImage
 from hearsay.system_under_test.gossip_raft.core.node import Node
 from hearsay.system_under_test.gossip_raft.core.ready import Persist, Ready
+from hearsay.system_under_test.gossip_raft.core.state import NodeState
 from hearsay.system_under_test.gossip_raft.core.types import (
     ORIGIN,
     DurableState,
     InvariantViolation,
     SetMembership,
 )
-from hearsay.system_under_test.gossip_raft.runtime.disk.storage import RETRY_S, DataDirectory
+from hearsay.system_under_test.gossip_raft.runtime.disk.storage import (
+    DISK_FULL_RETRY_S,
+    DataDirectory,
+)
 from hearsay.system_under_test.gossip_raft.runtime.errors import StorageError
-from hearsay.system_under_test.gossip_raft.simulation.audits.auditor import Auditor
+from hearsay.system_under_test.gossip_raft.simulation.audits.auditor import Auditor, DiskStates
 from hearsay.system_under_test.gossip_raft.simulation.audits.catalogue import Audit, Broken
 from hearsay.system_under_test.gossip_raft.simulation.audits.differences import difference
 from hearsay.system_under_test.gossip_raft.simulation.audits.node_audit import NodeView
@@ -40,12 +42,19 @@ from hearsay.system_under_test.gossip_raft.simulation.files import (
 )
 from hearsay.system_under_test.gossip_raft.simulation.loop import SimulatedLoop
 
-_STORED: Final = (
-    *("incarnation", "term", "vote", "recovering", "recovery term"),
-    *("first position", "last position", "snapshot", "commit index"),
-)
-"""The names of the values that ``DurabilityAudit.on_ready`` compares, in its order."""
 _WITHOUT_DIGITS: Final = str.maketrans("", "", digits)
+
+
+class _WriteKind(NamedTuple):
+    """What a write changes. Each rare kind of write gets trial restarts of its own."""
+
+    changes_incarnation_or_recovery: bool
+    casts_vote: bool
+    truncates: bool
+    has_snapshot: bool
+    compacts: bool
+    appends: bool
+    changes_membership: bool
 
 
 class DurabilityAudit:
@@ -53,7 +62,7 @@ class DurabilityAudit:
 
     They form a chain: the node equals the sum of its writes, the files hold that sum whenever a
     write has ended, and no message leaves before then. A trial restart is costly, so it is made
-    only when ``Auditor.is_due`` says so for the kind of the write and the state of the disk.
+    only when ``Auditor.count_and_sample`` says so for the kind of write and the disk's state.
     """
 
     def __init__(
@@ -70,123 +79,115 @@ class DurabilityAudit:
         self._files = files
         self._loop = loop
         self._rng = random.Random(auditor.scheduler.now)
-        self._writes: tuple[Hashable, Hashable] = (None, None)
-        """The kinds of the last two writes."""
-        self._roomy_intervals: set[int] = set()
+        self._previous_write_kind: _WriteKind | None = None
+        self._last_write_kind: _WriteKind | None = None
+        self._intervals_with_room: set[int] = set()
         """The heartbeat intervals in which the node could have noticed that there is room again."""
 
     def on_boot(self, found: DurableState) -> None:
         on_disk, node = self._auditor.on_disk, self._config.id
         is_rebuilt = self._disk.is_damaged and found.hard.recovering and not found.log
-        if not is_rebuilt and found not in on_disk[node]:
-            problem = difference(on_disk[node][0], found, "state")
+        if not is_rebuilt and not on_disk[node].allow(found):
+            problem = difference(on_disk[node].durable, found, "state")
             raise Broken(
                 Audit.FILES_HOLD_WRITES, f"restarted, and did not find its writes: {problem}"
             )
-        on_disk[node] = (found,)
+        on_disk[node] = DiskStates(found)
 
     def on_ready(self, view: NodeView, ready: Ready) -> None:
         """Audit that the node equals the sum of its writes, if it writes or sends anything."""
         state, written = view.node.state, view.durable
         if ready.persist is not None:
-            self._writes = (self._writes[1], _kind_of(ready.persist, written))
+            self._previous_write_kind = self._last_write_kind
+            self._last_write_kind = _kind_of(ready.persist, written)
             written = ready.persist.applied_to(written)
-            self._auditor.on_disk[state.id] = (view.durable, written)
+            self._auditor.on_disk[state.id] = DiskStates(view.durable, being_written=written)
         elif not ready.messages:
             return
 
-        hard = written.hard
-        last = (written.log[-1].term, written.log[-1].index) if written.log else written.base
-        running = (
-            (state.incarnation, state.term, state.vote, state.recovering, state.recovery_term),
-            (
-                state.log.base,
-                state.log.last,
-                state.snapshot,
-                # The stored commit index may lag behind the one in memory, but must not lead.
-                min(state.known_commit_index, hard.commit),
-            ),
-        )
-        stored = (
-            (hard.incarnation, hard.term, hard.vote, hard.recovering, hard.abstains),
-            (written.base, last, written.snapshot, hard.commit),
-        )
-        if running != stored:
-            in_memory = dict(zip(_STORED, chain(*running), strict=True))
-            on_disk = dict(zip(_STORED, chain(*stored), strict=True))
+        in_memory, on_disk = _in_memory(state, written.hard.commit), _on_disk(written)
+        if in_memory != on_disk:
             problem = difference(in_memory, on_disk, "node")
             raise Broken(Audit.DURABLE_BEFORE_SENT, f"goes on, although on its disk {problem}")
 
-        if ready.persist is not None and self._auditor.is_due(("restart", self._writes)):
+        situation = ("restart", self._previous_write_kind, self._last_write_kind)
+        if ready.persist is not None and self._auditor.count_and_sample(situation):
             self._compare_restarted(view.node, written)
 
     def on_persisted(self, view: NodeView) -> None:
         """Audit that the write which has just ended would survive a power loss."""
         on_disk, node = self._auditor.on_disk, self._config.id
-        view.durable = on_disk[node][-1]
-        on_disk[node] = (view.durable,)
+        view.durable = on_disk[node].being_written or on_disk[node].durable
+        on_disk[node] = DiskStates(view.durable)
         if self._files.has_failed:
             raise Broken(
                 Audit.DISK_ERRORS, "treated a write as durable, although its disk has failed"
             )
-        is_writing = self._loop.job is not None
-        if self._auditor.is_due(("files", self._writes, is_writing, self._disk_state())):
-            when = "treated a write as durable, but after a power loss"
-            self._try_restart(Audit.FILES_HOLD_WRITES, when, torn=False, survives=lambda _: False)
-            if self._unsynced():
-                self._try_restart(
-                    Audit.FILES_HOLD_WRITES, when, torn=True, survives=self._by_chance
-                )
 
-    def on_leave(self) -> None:
-        # During a write, ``on_disk`` has both the old and the new state.
-        is_writing = len(self._auditor.on_disk[self._config.id]) > 1
-        if is_writing:
+        has_background_job = self._loop.job is not None
+        write_kinds = (self._previous_write_kind, self._last_write_kind)
+        situation = ("files", write_kinds, has_background_job, self._disk_state())
+        if self._auditor.count_and_sample(situation):
+            audit = Audit.FILES_HOLD_WRITES
+            prefix = "treated a write as durable, but after a power loss"
+            self._try_restart(audit, prefix, torn=False, survives=lambda _: False)
+            if self._unsynced_file_kinds():
+                self._try_restart(audit, prefix, torn=True, survives=self._by_chance)
+
+    def on_message_sent(self) -> None:
+        if self._auditor.on_disk[self._config.id].being_written is not None:
             raise Broken(Audit.DURABLE_BEFORE_SENT, "sent a message before its write had ended")
 
-    def on_name_lost(self, name: str) -> None:
+    def on_rename_or_removal(self, name: str) -> None:
         """Audit that a restart would succeed after a rename to ``name``, or after its removal."""
-        situation = (name.translate(_WITHOUT_DIGITS), self._writes[1], self._disk_state())
-        if not self._disk.is_damaged and self._auditor.is_due(situation):
-            # In the first trial, this change alone survives of all that are not synced.
+        situation = (_file_kind(name), self._last_write_kind, self._disk_state())
+        if not self._disk.is_damaged and self._auditor.count_and_sample(situation):
+            audit = Audit.RESTART_SUCCEEDS
             last = self._files.directory.unsynced[-1]
-            when = (
-                f"{'renamed a file to' if last.new else 'removed'} {name}, and after a power loss"
-            )
-            self._try_restart(
-                Audit.RESTART_SUCCEEDS, when, torn=False, survives=lambda change: change is last
-            )
-            self._try_restart(Audit.RESTART_SUCCEEDS, when, torn=True, survives=self._by_chance)
+            action = "renamed a file to" if last.new else "removed"
+            prefix = f"{action} {name}, and after a power loss"
+            # In the first trial, this change alone survives of all that are not synced.
+            self._try_restart(audit, prefix, torn=False, survives=lambda change: change is last)
+            self._try_restart(audit, prefix, torn=True, survives=self._by_chance)
 
     def on_tick(self, view: NodeView) -> None:
         """Audit that the node notices when its disk has room again."""
         state, interval_ns = view.node.state, self._config.heartbeat_interval_ns
-        if self._files.lacks_space and (self._disk.room_bytes is not None or self._loop.job):
-            self._roomy_intervals.clear()  # The disk is still full, or a retry may be under way.
-        elif state.disk_is_full or self._files.lacks_space:
-            self._roomy_intervals.add(state.now // interval_ns)
-            # The storage gets the time for two retries, and three intervals more.
-            if (len(self._roomy_intervals) - 3) * interval_ns > 2 * RETRY_S * SECOND:
-                raise Broken(Audit.DISK_ERRORS, "has not noticed that its disk has room again")
-        else:
-            self._roomy_intervals.clear()
+        is_still_full = self._disk.room_bytes is not None
+        may_be_retrying = self._loop.job is not None
+        must_wait = self._files.lacks_space and (is_still_full or may_be_retrying)
+        believes_full = state.disk_is_full or self._files.lacks_space
+        if must_wait or not believes_full:
+            self._intervals_with_room.clear()
+            return
+
+        # Count the intervals with a tick, so that the time of a pause does not count.
+        self._intervals_with_room.add(state.now // interval_ns)
+        waited_ns = len(self._intervals_with_room) * interval_ns
+        allowed_ns = 2 * DISK_FULL_RETRY_S * SECOND + 3 * interval_ns  # This is a generous guess.
+        if waited_ns > allowed_ns:
+            raise Broken(Audit.DISK_ERRORS, "has not noticed that its disk has room again")
 
     def _disk_state(self) -> Hashable:
-        return self._files.lacks_space, self._unsynced()
+        return self._files.lacks_space, self._unsynced_file_kinds()
 
-    def _unsynced(self) -> tuple[str, ...]:
+    def _unsynced_file_kinds(self) -> tuple[str, ...]:
         """Return the kinds of the files whose contents or names a power loss could change."""
         directory = self._files.directory
         names = [name for name, file in directory.files.items() if not file.is_synced]
         names += (f"{change.old}>{change.new}" for change in directory.unsynced)
-        return tuple(sorted({name.translate(_WITHOUT_DIGITS) for name in names}))
+        return tuple(sorted(set(map(_file_kind, names))))
 
     def _by_chance(self, change: NameChange) -> bool:
         del change
         return self._rng.random() < 0.5
 
     def _try_restart(
-        self, audit: Audit, when: str, torn: Tearing, survives: Callable[[NameChange], bool]
+        self,
+        audit: Audit,
+        problem_prefix: str,
+        torn: Tearing,
+        survives: Callable[[NameChange], bool],
     ) -> None:
         """Load a copy of the files, as a power loss would leave them, with the real storage."""
         auditor, node = self._auditor, self._config.id
@@ -200,10 +201,10 @@ class DurabilityAudit:
         try:
             found = storage.load()
         except StorageError as error:
-            raise Broken(audit, f"{when} it could not start: {error}") from error
-        if found not in auditor.on_disk[node]:
-            problem = difference(auditor.on_disk[node][0], found, "state")
-            raise Broken(audit, f"{when} it would find that {problem}")
+            raise Broken(audit, f"{problem_prefix} it could not start: {error}") from error
+        if not auditor.on_disk[node].allow(found):
+            problem = difference(auditor.on_disk[node].durable, found, "state")
+            raise Broken(audit, f"{problem_prefix} it would find that {problem}")
 
     def _compare_restarted(self, running: Node, written: DurableState) -> None:
         auditor = self._auditor
@@ -226,9 +227,9 @@ class DurabilityAudit:
             expected["state"] = auditor.states[written.snapshot.position.index]
             found["state"] = restarted.machine.contents
         expected["incarnation"] = running.state.incarnation + 1
-        # These two words only make the comparison below fail, with a readable message.
-        if not auditor.is_committed(restarted.state.commit_point):
-            expected["commit point"], found["commit point"] = "committed", "not committed"
+        is_committed = auditor.is_committed(restarted.state.commit_point)
+        expected["commit point"] = "committed"
+        found["commit point"] = "committed" if is_committed else "not committed"
         if found != expected:
             problem = difference(expected, found, "node")
             raise Broken(
@@ -258,19 +259,52 @@ def _derived(node: Node) -> dict[str, object]:
     }
 
 
-def _kind_of(persist: Persist, before: DurableState) -> Hashable:
-    """Return which parts of the durable state a write changes.
+def _in_memory(state: NodeState, stored_commit: int) -> dict[str, object]:
+    """Return the parts of a running node that must be on its disk, as ``_on_disk`` names them."""
+    return {
+        "incarnation": state.incarnation,
+        "term": state.term,
+        "vote": state.vote,
+        "recovering": state.recovering,
+        "recovery term": state.recovery_term,
+        "first position": state.log.base,
+        "last position": state.log.last,
+        "snapshot": state.snapshot,
+        # The stored commit index may lag behind the one in memory, but must not lead.
+        "commit index": min(state.known_commit_index, stored_commit),
+    }
 
-    The result is only a key, so that each rare kind of write gets trial restarts of its own.
-    """
+
+def _on_disk(written: DurableState) -> dict[str, object]:
+    hard, log = written.hard, written.log
+    return {
+        "incarnation": hard.incarnation,
+        "term": hard.term,
+        "vote": hard.vote,
+        "recovering": hard.recovering,
+        "recovery term": hard.abstains,
+        "first position": written.base,
+        "last position": (log[-1].term, log[-1].index) if log else written.base,
+        "snapshot": written.snapshot,
+        "commit index": hard.commit,
+    }
+
+
+def _kind_of(persist: Persist, before: DurableState) -> _WriteKind:
     hard, old = persist.hard, before.hard
     commands = (command for entry in persist.entries for command in entry.commands)
-    return (
-        replace(hard, commit=old.commit, term=old.term, vote=old.vote) != old,
-        (hard.term, hard.vote) != (old.term, old.vote) and hard.vote is not None,
-        persist.truncate_from is not None,
-        persist.snapshot is not None,
-        persist.compact_to is not None,
-        bool(persist.entries),
-        any(type(command) is SetMembership for command in commands),
+    return _WriteKind(
+        changes_incarnation_or_recovery=(hard.incarnation, hard.recovering, hard.abstains)
+        != (old.incarnation, old.recovering, old.abstains),
+        casts_vote=hard.vote is not None and (hard.term, hard.vote) != (old.term, old.vote),
+        truncates=persist.truncate_from is not None,
+        has_snapshot=persist.snapshot is not None,
+        compacts=persist.compact_to is not None,
+        appends=bool(persist.entries),
+        changes_membership=any(type(command) is SetMembership for command in commands),
     )
+
+
+def _file_kind(name: str) -> str:
+    """Return ``name`` without digits, so that all snapshot files count as one kind."""
+    return name.translate(_WITHOUT_DIGITS)

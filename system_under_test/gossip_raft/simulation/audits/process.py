@@ -85,12 +85,14 @@ class ProcessAuditor:
 
     # --- the disk and the transport ----------------------------------------------------------
 
-    def on_name_lost(self, name: str) -> None:
-        self.audit(self._durability.on_name_lost, name)
+    def on_rename_or_removal(self, name: str) -> None:
+        self.audit(self._durability.on_rename_or_removal, name)
 
-    def on_encode(self, message: Message, round_trip: Callable[[Message], Message]) -> Message:
+    def on_encode(
+        self, message: Message, encode_and_decode: Callable[[Message], Message]
+    ) -> Message:
         self.audit(self._host.on_encode, message)
-        return self._auditor.transmit(message, round_trip)
+        return self._auditor.pass_through_codec(message, encode_and_decode)
 
     def on_call(self, request: Message, address: str, timeout_s: float) -> None:
         self.audit(self._host.on_call, request, address, timeout_s)
@@ -171,7 +173,7 @@ class ProcessAuditor:
 
     def on_leave(self, message: Message) -> None:
         if self._host.on_leave(message, self.node.membership):
-            self._durability.on_leave()
+            self._durability.on_message_sent()
             if message.gossip:
                 self._gossip.check_version(message.gossip[0])
 

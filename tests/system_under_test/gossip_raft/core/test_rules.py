@@ -147,15 +147,13 @@ def test_entries_are_taken_only_where_the_log_ends() -> None:
 def chosen(
     own: Position,
     *candidates: GossipRecord,
-    leader: GossipRecord | None = None,
     distances: Mapping[NodeId, Nanos] = MappingProxyType({}),
 ) -> NodeId | None:
-    return RULES.choose_sync_source(own, leader, candidates, distances, lag_max=2)
+    return RULES.choose_sync_source(own, candidates, distances, lag_max=2)
 
 
-def test_the_leader_is_the_source_if_it_is_within_reach() -> None:
+def test_without_the_leader_the_source_is_a_node_that_is_ahead() -> None:
     ahead = record(B, at(1, 9))
-    assert chosen(at(1, 5), ahead, leader=record(A, at(1, 5))) == A
     assert chosen(at(1, 5), ahead, record(C, at(1, 7))) == B
     assert chosen(at(1, 9), ahead) is None
 

@@ -315,7 +315,7 @@ class Heard:
 
 @pytest.fixture
 def quick(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(storage_module, "RETRY_S", 0.01)
+    monkeypatch.setattr(storage_module, "DISK_FULL_RETRY_S", 0.01)
 
 
 @pytest.mark.usefixtures("quick")
@@ -413,7 +413,7 @@ def tiny_disk(tmp_path: Path) -> Iterator[Path]:
 async def test_a_disk_that_is_really_full_recovers_when_space_returns(
     tiny_disk: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(storage_module, "RETRY_S", 0.01)
+    monkeypatch.setattr(storage_module, "DISK_FULL_RETRY_S", 0.01)
     (tiny_disk / "filler").write_bytes(bytes(1024 * 1024))
     heard = Heard(tiny_disk / "n0", FileOps(), Limits())
     heard.storage.load()

@@ -7,7 +7,10 @@ import random
 from hearsay.base.names import NodeId
 from hearsay.base.units import Nanos
 from hearsay.system_under_test.gossip_raft.core.config import NodeConfig
-from hearsay.system_under_test.gossip_raft.core.gossip.failure_detector import FailureDetector
+from hearsay.system_under_test.gossip_raft.core.gossip.failure_detector import (
+    FailureDetector,
+    Probe,
+)
 from hearsay.system_under_test.gossip_raft.core.rules import Rules
 from hearsay.system_under_test.gossip_raft.core.state import NodeState
 from hearsay.system_under_test.gossip_raft.core.types import DurableState
@@ -30,7 +33,7 @@ class Watch:
         self.state = NodeState(config, DurableState(), random.Random(1), Nanos(0), Rules())
         self.suspicion = FailureDetector(self.state)
 
-    def at(self, now: int, *alive: NodeId) -> list[tuple[NodeId, tuple[NodeId, ...]]]:
+    def at(self, now: int, *alive: NodeId) -> list[Probe]:
         """Tick at time ``now``, having just heard from the nodes in ``alive``.
 
         Return the probes to send, each as (suspected node, peers that are asked to probe it).

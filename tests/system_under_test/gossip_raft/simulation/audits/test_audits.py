@@ -103,7 +103,9 @@ MISTAKES: Final = {
     ),
     Audit.VOTES: Mistake(Rules.log_is_up_to_date, "candidate_last >= own_last", "True"),
     Audit.CAMPAIGNS: Mistake(Elections.tick, "_begin_pre_vote", "_begin_election"),
-    Audit.ELECTED: Mistake(Elections._tally_votes, "state.propose(session=None, commands=())", ""),
+    Audit.ELECTED: Mistake(
+        Elections._advance_if_majority, "state.propose(session=None, commands=())", ""
+    ),
     Audit.PROMISES: Mistake(Rules.may_have_granted_lease, "incarnation > 1", "False", "kill:loop"),
     Audit.ELECTION_TIMER: Mistake(Elections.tick, "state.can_campaign", "state.term == 0"),
     Audit.CHECK_QUORUM: Mistake(Quorum.tick, "contact >= since", "True"),
@@ -156,7 +158,7 @@ MISTAKES: Final = {
     Audit.OUTCOMES: Mistake(ClientSession._give_up, " or operation.in_doubt", ""),
     Audit.CODEC: Mistake(Codec._fill_envelope, "envelope.hears = message.hears", "pass"),
     Audit.CALLS: Mistake(GrpcNetwork._end_call, "self._in_flight[address] -= 1", "pass"),
-    Audit.TIMERS: Mistake(Host._drain_inbox, "node.tick(now)", "node.tick(now + 1_000_000)"),
+    Audit.TIMERS: Mistake(Host._give_input, "node.tick(now)", "node.tick(now + 1_000_000)"),
 }
 FURTHER_MISTAKES: Final = (
     (Audit.RESTART_SUCCEEDS, Mistake(FileOps.sync_directory, "(path,", "(path.parent,")),
@@ -196,7 +198,7 @@ def test_an_audit_names_its_mistake(audit: Audit, mistake: Mistake) -> None:
 def test_a_follower_that_cannot_reach_its_leader_must_pull_from_one_that_can() -> None:
     plans = (long_faults(seed, {"faults": ("partition:non-transitive",)}) for seed in range(10))
     violations = (simulate(plan, audit_until_ns=60 * SECOND).audits.violation for plan in plans)
-    with Mistake(Puller._may_chain, "self._is_usable(peer)", "False").planted():
+    with Mistake(Puller._is_usable_without_cycle, "self._is_usable(peer)", "False").planted():
         assert any(
             violation and "which is ahead of it" in violation.explanation
             for violation in violations
