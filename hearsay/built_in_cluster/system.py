@@ -77,6 +77,7 @@ from hearsay.workloads.options import option
 from hearsay.workloads.stock.register import DELETES_PERCENT
 from hearsay.worlds.world import RANDOM, Bug, Simulated, Simulator
 
+# These numbers are guesses.
 POLL_INTERVAL_S: Final = 0.05
 READMISSION_TIMEOUT_S: Final = 10.0
 """``add_node`` gives up if the node is not a member after this time."""
@@ -86,13 +87,14 @@ STALL_SLACK_S: Final = 4.0
 SHARING_RATE_MIN_HZ: Final = 500
 """From this rate on, processes share connections and ``RedirectCache``, which saves most messages.
 
-Below it, the first processes are on their own, so that faults have more to hit.  Their successors
-do share: if each one connected to every node, time-outs would cause ever more time-outs.
+Below it, each of the first processes has its own connections, so that faults have more to hit.
+Their *successors*, which replace processes that timed out, do share: if each one connected to every
+node, time-outs would cause ever more time-outs.
 """
 
 
 def _last_record_offset(file: Path) -> int:
-    """Return where the last record of a log begins; a snapshot is one whole, with a checksum."""
+    """Return where the last record of a log begins.  A snapshot has none: return its end."""
     data = file.read_bytes()
     return len(data) if is_snapshot(file) else last_record_offset(data)
 
@@ -188,7 +190,7 @@ class GossipRaft(Tuning, Replicated, Reconfigurable, Simulated):
     def for_run(self, options: RunOptions) -> Self:
         self._options = options
         self._policy = replace(policy_of(client_options_of(options)), retries=Retries(self.retries))
-        self._connections: Connections | None = None
+        self._latest_connections: Connections | None = None
         # The fault "connections:limit" needs many connections to refuse.
         is_limited = "connections:limit" in options.faults
         is_busy = options.rate_hz >= SHARING_RATE_MIN_HZ and not is_limited
@@ -206,13 +208,15 @@ class GossipRaft(Tuning, Replicated, Reconfigurable, Simulated):
     # --- life cycle ------------------------------------------------------------
 
     async def command(self, node: Node) -> list[str] | list[list[str]]:
-        if node.starts:  # After its failures, the old connection would wait before the next try.
+        is_restart = node.starts > 0
+        if is_restart:  # gRPC backs off after failed attempts, so drop the old connection.
             await self.control.disconnect(NodeId(node.name))
         founders = self._initial_members(node)
         spec = NodeSpec(
             id=NodeId(node.name),
             address=_address(node),
-            # The log has the addresses of added nodes, unless the node has lost it.
+            # A node learns the addresses of added members from its log.  A damaged node may have
+            # lost that, so it is told all.
             peers={
                 NodeId(peer): address
                 for peer, address in node.peers.items()
@@ -236,7 +240,8 @@ class GossipRaft(Tuning, Replicated, Reconfigurable, Simulated):
         return [program, self._gateway_command(node)] if self.gateway else program
 
     def _initial_members(self, node: Node) -> tuple[NodeId, ...]:
-        return tuple(map(NodeId, sorted(node.members)))[: self.founders or None]
+        members = tuple(map(NodeId, sorted(node.members)))
+        return members[: self.founders] if self.founders else members
 
     def _gateway_command(self, node: Node) -> list[str]:
         return [
@@ -269,15 +274,15 @@ class GossipRaft(Tuning, Replicated, Reconfigurable, Simulated):
         has_own_connections = (node.process or 0) < self._first_sharing_process
         if (
             has_own_connections
-            or self._connections is None
-            or not self._connections.accepts_new_users
+            or self._latest_connections is None
+            or not self._latest_connections.accepts_new_users
         ):
             routes = {**node.peers, node.name: _address(node)}
             addresses = {NodeId(member): routes[member] for member in node.members}
-            self._connections = Connections(addresses, self._cluster)
+            self._latest_connections = Connections(addresses, self._cluster)
         session = GrpcClient(
             ClientId(f"p{node.process}"),
-            self._connections,
+            self._latest_connections,
             NodeId(node.name),
             session_timeouts(self._options.operation_timeout_ms),
             policy=self._policy,
@@ -320,7 +325,8 @@ class GossipRaft(Tuning, Replicated, Reconfigurable, Simulated):
                     return Settling(reason=problem, disconnected=problem)
 
         # This method is also called before the run, when no client has connected yet.
-        if self._awaits_huge_request and self._connections is not None:
+        has_had_clients = self._latest_connections is not None
+        if self._awaits_huge_request and has_had_clients:
             problem = await self.control.send_huge_request()
             # Even a success is not settled yet: the next call checks that all nodes have the write.
             self._awaits_huge_request = problem is not None
@@ -345,18 +351,23 @@ class GossipRaft(Tuning, Replicated, Reconfigurable, Simulated):
         name = NodeId(node.name)
         messages: list[str] = []
         is_expired = deadline_after(READMISSION_TIMEOUT_S)
-        while (missing := await self.control.non_members([name])) != ():
+        while not (is_member := await self._is_member(name)):
             if is_expired():
                 return Evidence(
                     "; ".join((*messages, f"{name} did not rejoin in time")), effect=False
                 )
-            if missing:  # ``None`` means that nobody can tell yet whether it is a member.
+            if is_member is False:
                 request = AddServer(name, node.address_of(name))
                 messages.append(
                     (await self.control.administer(request, f"{name} was added")).description
                 )
             await pause(POLL_INTERVAL_S)
         return Evidence("; ".join(messages), effect=True)
+
+    async def _is_member(self, name: NodeId) -> bool | None:
+        """Return ``None`` if nobody can tell yet."""
+        missing = await self.control.non_members([name])
+        return None if missing is None else not missing
 
     async def transfer_leadership(self, node: Node, nodes: Sequence[Node]) -> Evidence:
         del nodes

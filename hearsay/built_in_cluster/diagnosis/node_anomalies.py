@@ -73,13 +73,13 @@ class NodeDiagnoser:
 
     def leader(self, at_ns: int) -> Leadership | None:
         """Return the leadership with the highest term that had certainly begun by ``at_ns``."""
-        led_by_then = (
-            leadership for leadership in self._timeline.leaderships if leadership.since_ns <= at_ns
-        )
-        begun = [
-            leadership for leadership in led_by_then if leadership.node not in self.skewed_nodes
+        with_true_clock = [
+            led for led in self._leaderships_begun_by(at_ns) if led.node not in self.skewed_nodes
         ]
-        return max(begun, key=lambda leadership: leadership.term, default=None)
+        return max(with_true_clock, key=lambda led: led.term, default=None)
+
+    def _leaderships_begun_by(self, at_ns: int) -> list[Leadership]:
+        return [led for led in self._timeline.leaderships if led.since_ns <= at_ns]
 
     def explain(self, anomaly: Anomaly) -> Diagnosis:
         """Explain an anomaly by the situation of its nodes at the time, as far as it is known."""
@@ -92,7 +92,8 @@ class NodeDiagnoser:
             found = NO_DIAGNOSIS
         else:
             found = self._diagnose_by_kind(anomaly, anomaly.nodes[-1], at_ns)
-        if anomaly.span is not None:
+        is_outage = anomaly.span is not None
+        if is_outage:
             return found  # The faults at the end of an outage say nothing about its beginning.
 
         timed = [node for node in anomaly.nodes if node not in self.skewed_nodes]
@@ -102,23 +103,24 @@ class NodeDiagnoser:
     def describe_circumstances(self, nodes: Sequence[str], at_ns: int) -> str:
         """Return a sentence on the faults that held ``nodes``, without blaming them; "" if none."""
         active = describe_active_faults(self._faults, nodes, at_ns)
-        return active and f"at that time, {active}"
+        return f"at that time, {active}" if active else ""
 
     def _diagnose_unsettled(self, anomaly: Anomaly, at_ns: int) -> Diagnosis:
         """Explain why a cluster had not settled by time ``at_ns``: nobody leads, or nodes lag."""
         # Ignore later leaders: live nodes still hand over their leadership when they shut down.
-        led_by_then = (
-            leadership for leadership in self._timeline.leaderships if leadership.since_ns <= at_ns
-        )
-        last = max(led_by_then, key=lambda leadership: leadership.term, default=None)
-        if not any(self._traces.values()) or (last is not None and last.node in self.skewed_nodes):
+        last = max(self._leaderships_begun_by(at_ns), key=lambda led: led.term, default=None)
+        if not any(self._traces.values()):
             return NO_DIAGNOSIS
+        if last is not None and last.node in self.skewed_nodes:
+            return NO_DIAGNOSIS  # We cannot tell when it led.
 
         healed_ns = anomaly.since or 0
         # Check the role: ``last.until_ns`` may only be the time of the trace's last event.
         if last is not None and self._run.role(last.node, at_ns) == "leader":
-            if self.skewed_nodes or any(self._has_stopped(node, at_ns) for node in anomaly.nodes):
-                return NO_DIAGNOSIS
+            if self.skewed_nodes:
+                return NO_DIAGNOSIS  # The times in the traces cannot be compared.
+            if any(self._has_stopped(node, at_ns) for node in anomaly.nodes):
+                return NO_DIAGNOSIS  # That is reason enough to lag.
             return stalls.diagnose_lag(self._run, anomaly.nodes, last.node, healed_ns, at_ns)
 
         message, lost_ns = self._describe_loss_of_leader(last, at_ns)
@@ -149,8 +151,10 @@ class NodeDiagnoser:
 
     def _has_stopped(self, node: str, at_ns: int) -> bool:
         """Return whether ``node`` had stopped by ``at_ns``, and not started again."""
-        booted = max((boot.at for boot in self._run.events(node, Booted, 0, at_ns)), default=0)
-        return bool(self._run.events(node, Stopped, booted, at_ns))
+        return bool(self._run.events(node, Stopped, self._last_boot_ns(node, at_ns), at_ns))
+
+    def _last_boot_ns(self, node: str, until_ns: int) -> int:
+        return max((boot.at for boot in self._run.events(node, Booted, 0, until_ns)), default=0)
 
     def _diagnose_by_kind(self, anomaly: Anomaly, node: str, at_ns: int) -> Diagnosis:
         run, found = self._run, NO_DIAGNOSIS
@@ -158,7 +162,9 @@ class NodeDiagnoser:
             case "terms never go back" | "recovery":
                 found = Diagnosis(self._describe_restart(node, at_ns))
             case "no leader":
-                found = stalls.diagnose_no_leader(run, anomaly.nodes, anomaly.since or 0, at_ns, ())
+                found = stalls.diagnose_no_leader(
+                    run, anomaly.nodes, anomaly.since or 0, at_ns, skewed=()
+                )
             case "commit rule":
                 found = diagnose_commit(run, node, at_ns)
             case "entries come from leaders" | "log matching":
@@ -170,7 +176,7 @@ class NodeDiagnoser:
             case "leader completeness" | "acknowledged entries are kept":
                 found = self._diagnose_wrong_votes(node, at_ns)
             case "unexpected death":
-                found = self._cause_of_death(node, at_ns)
+                found = self._diagnose_death(node, at_ns)
             case "a node falls behind" | "nothing is committed":
                 found = self._diagnose_stall(anomaly, at_ns)
             case _:
@@ -209,16 +215,15 @@ class NodeDiagnoser:
         if not self._run.events(node, Booted, at_ns, at_ns):
             return ""
         lost = describe_latest_fault(self._faults, Effect.LOSES_DATA, node, at_ns)
-        # A last index of 0 means that the node has come back with an empty log.
-        if lost and not self._run.last_entry(node, at_ns)[0]:
+        has_empty_log = self._run.last_entry(node, at_ns).index == 0
+        if lost and has_empty_log:
             return (
                 f"a fault destroyed data of {node} ({lost}). A correct node notices that,"
                 " and neither votes nor counts toward a majority until it has caught up"
             )
 
         # Only the faults of the incarnation before this restart matter.
-        boots_ns = (boot.at for boot in self._timeline.boots if boot.node == node)
-        since_ns = max((boot_ns for boot_ns in boots_ns if boot_ns < at_ns), default=0)
+        since_ns = self._last_boot_ns(node, until_ns=at_ns - 1)
         return join_sentences(
             self._describe_false_durability(node, since_ns, at_ns),
             self._describe_last_stop(node, since_ns, at_ns),
@@ -257,11 +262,7 @@ class NodeDiagnoser:
 
     def _diagnose_missed_step_down(self, node: str, at_ns: int) -> Diagnosis:
         """Return a diagnosis if ``node`` stayed leader into a later term, without being elected."""
-        won = [
-            leadership
-            for leadership in self._timeline.leaderships
-            if leadership.node == node and leadership.since_ns <= at_ns
-        ]
+        won = [led for led in self._leaderships_begun_by(at_ns) if led.node == node]
         term = value_at(self._timeline.terms.get(node, ()), at_ns, 0)
         if not won or won[-1].term >= term or self._run.role(node, at_ns) != "leader":
             return NO_DIAGNOSIS
@@ -276,59 +277,70 @@ class NodeDiagnoser:
     def _diagnose_wrong_votes(self, leader: str, at_ns: int) -> Diagnosis:
         """Say which nodes voted for ``leader`` although their own logs were newer."""
         term = value_at(self._timeline.terms.get(leader, ()), at_ns, 0)
-        end, last_term = self._run.last_entry(leader, at_ns - 1)
+        leader_end = self._run.last_entry(leader, at_ns - 1)
         wrong_votes = {}
         times = []
         for node in sorted(self._traces):
             for event in self._run.events(node, Voted, 0, at_ns):
-                own_end, own_last = self._run.last_entry(node, event.at)
+                voter_end = self._run.last_entry(node, event.at)
                 is_for_leader = (event.term, event.candidate) == (term, leader)
-                if is_for_leader and (own_last, own_end) > (last_term, end):
-                    wrong_votes[node] = f"{node} (last entry {own_end} of term {own_last})"
+                if is_for_leader and voter_end.is_newer_than(leader_end):
+                    wrong_votes[node] = (
+                        f"{node} (last entry {voter_end.index} of term {voter_end.term})"
+                    )
                     times.append(event.at)
         if not wrong_votes:
             return NO_DIAGNOSIS
         return Diagnosis(
-            f"the log of {leader} ended at entry {end} of term {last_term}, but nodes with"
-            f" newer logs voted for it: {', '.join(wrong_votes.values())}",
+            f"the log of {leader} ended at entry {leader_end.index} of term {leader_end.term},"
+            f" but nodes with newer logs voted for it: {', '.join(wrong_votes.values())}",
             tuple(wrong_votes),
             min(times),
             RULE_UP_TO_DATE,
         )
 
-    def _cause_of_death(self, node: str, at_ns: int) -> Diagnosis:
+    def _diagnose_death(self, node: str, at_ns: int) -> Diagnosis:
+        """Explain a death by a fault at the node's start, or by the assertion that it failed."""
         run = self._run
-        boots_ns = (boot.at for boot in self._timeline.boots if boot.node == node)
-        booted = max((boot_ns for boot_ns in boots_ns if boot_ns <= at_ns), default=0)
-        if message := describe_restart_crash(self._faults, node, booted, at_ns):
+        booted_ns = self._last_boot_ns(node, at_ns)
+        if message := describe_restart_crash(self._faults, node, booted_ns, at_ns):
             return Diagnosis(message)
 
         source = run.source(node, at_ns)
-        violation = next(
-            (stop.violation for stop in run.events(node, Stopped, booted, at_ns)), None
+        failed_assertion = next(
+            (stop.violation for stop in run.events(node, Stopped, booted_ns, at_ns)), None
         )
         # The explanations below apply only if an assertion about the log stopped the node.
-        if not source or violation is None:
+        if not source or failed_assertion is None:
             return NO_DIAGNOSIS
 
-        index, term = run.last_entry(node, at_ns)
-        for snapshot in run.events(node, SnapshotInstalled, booted, at_ns):
-            if run.events(node, Persisted, snapshot.at + 1, at_ns) and term < snapshot.term:
+        own_end = run.last_entry(node, at_ns)
+        for snapshot in run.events(node, SnapshotInstalled, booted_ns, at_ns):
+            if run.events(node, Persisted, snapshot.at + 1, at_ns) and own_end.term < snapshot.term:
                 message = (
                     f"{node} installed a snapshot up to entry {snapshot.index} of term"
                     f" {snapshot.term} at {format_seconds(snapshot.at)},"
                     " but kept its own log, which ends"
-                    f" with entry {index} of term {term}"
+                    f" with entry {own_end.index} of term {own_end.term}"
                 )
                 return Diagnosis(message, (node,), snapshot.at, RULE_SNAPSHOT_REPLACES_LOG)
 
-        their_index, their_term = run.last_entry(source, at_ns)
+        return self._diagnose_failed_assertion(node, failed_assertion, at_ns)
+
+    def _diagnose_failed_assertion(self, node: str, failed_assertion: str, at_ns: int) -> Diagnosis:
+        """Describe the sync source of ``node``, and name the rule behind the assertion."""
+        run = self._run
+        source = run.source(node, at_ns)
+        source_end = run.last_entry(source, at_ns)
         role = run.role(node, at_ns).replace("_", "-")
         who = node if role in {"follower", ""} else f"{node}, a {role},"
-        message = f"{who} pulled entries from {source}, whose log ended at entry {their_index}"
+        message = f"{who} pulled entries from {source}, whose log ended at entry {source_end.index}"
         if lost := describe_latest_fault(self._faults, Effect.LOSES_DATA, source, at_ns):
             message += f", and {source} had lost its disk ({lost})"
-        if violation == "commit-beyond-log":
+        if failed_assertion == "commit-beyond-log":
             return Diagnosis(message, rule=rule_broken_by("commit point within the log"))
-        is_needless = violation == "truncate-committed" and their_term <= term
-        return Diagnosis(message, rule=RULE_TRUNCATE_FOR_NEWER if is_needless else "")
+        truncated_for_older_log = (
+            failed_assertion == "truncate-committed"
+            and source_end.term <= run.last_entry(node, at_ns).term
+        )
+        return Diagnosis(message, rule=RULE_TRUNCATE_FOR_NEWER if truncated_for_older_log else "")

@@ -7,10 +7,15 @@ its *sync source*, which is the leader or another follower.
 from __future__ import annotations
 
 from collections.abc import Collection, Iterable
-from typing import Final
+from typing import Final, NamedTuple
 
 from hearsay.analysis.diagnosis.diagnosis import NO_DIAGNOSIS, Diagnosis
-from hearsay.built_in_cluster.diagnosis.traces import ClusterTraces, format_nodes, last_change_ns
+from hearsay.built_in_cluster.diagnosis.traces import (
+    ClusterTraces,
+    LogEnd,
+    format_nodes,
+    last_change_ns,
+)
 from hearsay.histories.cluster.trace import Booted, PullFailed, SnapshotTaken, Voted, VoteSent
 from hearsay.histories.op import FOREVER
 from hearsay.histories.text.formatting import format_count, format_seconds, format_times
@@ -37,10 +42,19 @@ RULE_PULL_TIMEOUT: Final = (
 RULE_NO_SOURCE_CYCLE: Final = "a node must not pull from a node that pulls from it"
 
 
+_CYCLE_SHARE_MIN: Final = 0.25
+"""A cycle of sync sources is blamed only if it lasted for this share of a stall; a guess."""
+
+
+class _Election(NamedTuple):
+    term: int
+    candidate: str
+
+
 def is_recent(at_ns: int, since_ns: int, until_ns: int) -> bool:
     """Return whether ``at_ns`` lies in the second half of [since, until].
 
-    If an event is that recent, the nodes may not have had the time to react to it.
+    If an event is that recent, the nodes may not have had the time to react to it (a guess).
     """
     return 2 * at_ns > since_ns + until_ns
 
@@ -59,43 +73,46 @@ def diagnose_no_leader(
     """
     candidates = _candidates(run, run.traces.keys() - skewed, since_ns, until_ns)
     if not candidates:
+        if skewed:
+            return NO_DIAGNOSIS  # One of them may have started an election.
         message = (
             f"no node started an election from {format_seconds(since_ns)}"
             f" to {format_seconds(until_ns)}"
         )
-        return NO_DIAGNOSIS if skewed else Diagnosis(message, at=since_ns, rule=RULE_CAMPAIGN)
+        return Diagnosis(message, at=since_ns, rule=RULE_CAMPAIGN)
 
-    began = min(candidates.values())
-    message = f"{format_nodes(candidates)} tried to get elected from {format_seconds(began)} on"
+    began_ns = min(candidates.values())
+    message = f"{format_nodes(candidates)} tried to get elected from {format_seconds(began_ns)} on"
     boots = (boot for node in candidates for boot in run.events(node, Booted, 0, until_ns))
-    voters = max((len(boot.members) for boot in boots), default=0)
+    voter_count = max((len(boot.members) for boot in boots), default=0)
     if votes := _votes(run, candidates, since_ns, until_ns):
         # The last election may still have been running, so it counts only if it is the only one.
-        elections = sorted(votes)[:-1] or list(votes)
-        term, best = max(elections, key=lambda election: len(votes[election]))
-        tally = f"{len(votes[term, best])} of {voters} votes"
-        has_majority = 2 * len(votes[term, best]) > voters
-        last_term, _ = max(votes)
-        if has_majority and term < last_term:
-            message += f". {best} received {tally} in term {term}, but did not become leader"
-            return Diagnosis(message, (best,), began, RULE_MAJORITY_WINS)
-        terms = format_count(len({term for term, _ in votes}), "term")
+        *earlier, last = sorted(votes)
+        best = max(earlier or [last], key=lambda election: len(votes[election]))
+        tally = f"{len(votes[best])} of {voter_count} votes"
+        has_majority = 2 * len(votes[best]) > voter_count
+        is_over = best.term < last.term
+        if has_majority and is_over:
+            message += f". {best.candidate} received {tally} in term {best.term},"
+            message += " but did not become leader"
+            return Diagnosis(message, (best.candidate,), began_ns, RULE_MAJORITY_WINS)
+        terms = format_count(len({election.term for election in votes}), "term")
         message += f", in {terms}, but no candidate got more than {tally}"
-        return Diagnosis(message, tuple(sorted(candidates)), began)
+        return Diagnosis(message, tuple(sorted(candidates)), began_ns)
 
     message += ", but never got beyond asking for pre-votes"
-    if 2 * len(candidates) > voters:
+    if 2 * len(candidates) > voter_count:
         return Diagnosis(
             f"{message}, although they are a majority",
             tuple(sorted(candidates)),
-            began,
+            began_ns,
             RULE_MAJORITY_WINS,
         )
     # A node that has lost its disk must not start an election.
     wiped = {node for node in nodes if _last_boot_was_recovering(run, node, until_ns)}
     if idle := tuple(node for node in nodes if node not in candidates and node not in wiped):
         return Diagnosis(f"only {message}", idle, since_ns, RULE_CAMPAIGN)
-    return Diagnosis(f"only {message}", at=began)
+    return Diagnosis(f"only {message}", at=began_ns)
 
 
 def _candidates(
@@ -106,9 +123,10 @@ def _candidates(
     for node in nodes:
         roles = run.timeline.roles[node]
         # Begin with the role that the node already had at ``since_ns``.
-        first = max(sum(role.at <= since_ns for role in roles) - 1, 0)
+        earlier_roles = [role for role in roles if role.at <= since_ns]
+        first = max(len(earlier_roles) - 1, 0)
         for role in roles[first:]:
-            if role.at <= until_ns and "candidate" in role.value:
+            if role.at <= until_ns and role.value in ("pre_candidate", "candidate"):
                 candidates.setdefault(node, role.at)
     return candidates
 
@@ -120,18 +138,19 @@ def _last_boot_was_recovering(run: ClusterTraces, node: str, until_ns: int) -> b
 
 def _votes(
     run: ClusterTraces, candidates: Collection[str], since_ns: int, until_ns: int
-) -> dict[tuple[int, str], set[str]]:
-    """Map (term, candidate) to the nodes that voted for it, for elections in [since, until]."""
+) -> dict[_Election, set[str]]:
+    """Map each election in [since, until] to the nodes that voted for its candidate."""
     votes = {
-        (vote.term, node): {node}
+        _Election(vote.term, node): {node}
         for node in candidates
         for vote in run.events(node, Voted, since_ns, until_ns)
         if vote.candidate == node
     }
     for node in run.traces:
         for sent_vote in run.events(node, VoteSent, 0, FOREVER):
-            # A vote in any other election goes into a set that is thrown away.
-            votes.get((sent_vote.term, sent_vote.candidate), set()).add(node)
+            election = _Election(sent_vote.term, sent_vote.candidate)
+            if election in votes:
+                votes[election].add(node)
     return votes
 
 
@@ -192,33 +211,16 @@ def _diagnose_failed_pulls(
     run: ClusterTraces, node: str, since_ns: int, until_ns: int
 ) -> Diagnosis:
     """Explain why the log of ``node`` stopped growing, if its pulls kept failing."""
-    index, term = run.last_entry(node, until_ns)
-    entry = f"entry {index} of term {term}"
+    own_end = run.last_entry(node, until_ns)
     failed = run.events(node, PullFailed, since_ns, until_ns)
     if len(failed) < 2:  # A single failed pull may date from before the source got the entries.
         return NO_DIAGNOSIS
 
     if refusals := [pull for pull in failed if pull.answered]:
-        source, at_ns = refusals[0].source, refusals[0].at
-        count = sum(pull.source == source for pull in refusals)
-        prefix = (
-            f"from {format_seconds(at_ns)} on,"
-            f" {source} replied {format_times(count)} to {node} that their logs differ"
-        )
-        if count > 1 and run.log(source, at_ns).get(index) == term:
-            message = f"{prefix}, although {source} has {node}'s last entry, {entry}"
-            return Diagnosis(message, (source,), at_ns, RULE_SEND_ENTRIES)
-        if count > 1 and (newer := run.last_entry(source, at_ns)[1]) > term:
-            message = (
-                f"{prefix}. The log of {source} ends in the later term {newer},"
-                f" but {node} never"
-                f" dropped its own conflicting {entry}"
-            )
-            return Diagnosis(message, (node,), at_ns, RULE_ROLL_BACK)
-        return NO_DIAGNOSIS
+        return _diagnose_refused_pulls(run, node, own_end, refusals)
 
     sources = tuple(sorted({pull.source for pull in failed}))
-    lag = max(run.last_entry(source, failed[0].at)[0] for source in sources) - index
+    lag = max(run.last_entry(source, failed[0].at).index for source in sources) - own_end.index
     backlog = f". It was {format_count(lag, 'entry')} behind" if lag > 0 else ""
     return Diagnosis(
         f"from {format_seconds(failed[0].at)} on,"
@@ -230,14 +232,39 @@ def _diagnose_failed_pulls(
     )
 
 
+def _diagnose_refused_pulls(
+    run: ClusterTraces, node: str, own_end: LogEnd, refusals: list[PullFailed]
+) -> Diagnosis:
+    """Blame the source or the puller ``node``, if the source kept replying that logs differ."""
+    source, at_ns = refusals[0].source, refusals[0].at
+    count = sum(pull.source == source for pull in refusals)
+    if count < 2:
+        return NO_DIAGNOSIS
+
+    entry = f"entry {own_end.index} of term {own_end.term}"
+    prefix = (
+        f"from {format_seconds(at_ns)} on,"
+        f" {source} replied {format_times(count)} to {node} that their logs differ"
+    )
+    if run.log(source, at_ns).get(own_end.index) == own_end.term:
+        message = f"{prefix}, although {source} has {node}'s last entry, {entry}"
+        return Diagnosis(message, (source,), at_ns, RULE_SEND_ENTRIES)
+    if (source_term := run.last_entry(source, at_ns).term) > own_end.term:
+        message = (
+            f"{prefix}. The log of {source} ends in the later term {source_term},"
+            f" but {node} never dropped its own conflicting {entry}"
+        )
+        return Diagnosis(message, (node,), at_ns, RULE_ROLL_BACK)
+    return NO_DIAGNOSIS
+
+
 def _diagnose_stuck_pull(run: ClusterTraces, node: str, healed_ns: int, until_ns: int) -> Diagnosis:
     """Return a diagnosis if ``node`` kept waiting on a source that was ahead but sent nothing."""
     source = run.source(node, until_ns)
-    index, term = run.last_entry(node, until_ns)
+    own_end = run.last_entry(node, until_ns)
     # Find the times at which the source's log was newer than the one that ``node`` has at the end.
-    # The timeline has (index, term), but logs compare by term first.
     source_log = run.timeline.logs.get(source, ())
-    ahead = [point.at for point in source_log if point.value[::-1] > (term, index)]
+    ahead = [point.at for point in source_log if LogEnd(*point.value).is_newer_than(own_end)]
     if not ahead:
         return NO_DIAGNOSIS
 
@@ -250,7 +277,7 @@ def _diagnose_stuck_pull(run: ClusterTraces, node: str, healed_ns: int, until_ns
     if run.events(node, PullFailed, since_ns, until_ns):
         return NO_DIAGNOSIS
     # The node may be receiving a snapshot: traces do not show a transfer in progress.
-    if any(taken.index > index for taken in run.events(source, SnapshotTaken, 0, until_ns)):
+    if any(taken.index > own_end.index for taken in run.events(source, SnapshotTaken, 0, until_ns)):
         return NO_DIAGNOSIS
     return Diagnosis(
         f"{node} has received no entry from {source} since {format_seconds(since_ns)},"
@@ -265,8 +292,7 @@ def _diagnose_stuck_pull(run: ClusterTraces, node: str, healed_ns: int, until_ns
 def diagnose_source_cycle(run: ClusterTraces, node: str, since_ns: int, at_ns: int) -> Diagnosis:
     """Return a diagnosis if ``node`` is in a cycle of followers that pull from each other.
 
-    The cycle must have lasted for the last quarter of [since, at]. Correct nodes may form one
-    briefly, when their gossip about each other is stale.
+    The cycle must have lasted: correct nodes may form one briefly, when their gossip is stale.
     """
     path = [node]
     while (source := run.source(path[-1], at_ns)) and source not in path:
@@ -274,22 +300,22 @@ def diagnose_source_cycle(run: ClusterTraces, node: str, since_ns: int, at_ns: i
     if source != node or any(run.role(member, at_ns) != "follower" for member in path):
         return NO_DIAGNOSIS
 
-    closed_ns, last = max(
+    closed_ns, closer = max(
         (last_change_ns(run.timeline.sources[member], at_ns), member) for member in path
     )
     # The node that closed the cycle did no wrong if its source was ahead of it. The cycle may not
     # even be real, since a trace does not say when a node stops pulling.
-    own = run.last_entry(last, closed_ns)
-    of_source = run.last_entry(run.source(last, at_ns), closed_ns)
-    if of_source[::-1] > own[::-1]:  # These are (index, term), but logs compare by term first.
+    source_end = run.last_entry(run.source(closer, at_ns), closed_ns)
+    if source_end.is_newer_than(run.last_entry(closer, closed_ns)):
         return NO_DIAGNOSIS
-    if 4 * (at_ns - closed_ns) < at_ns - since_ns:
-        return NO_DIAGNOSIS
-    if any(
+
+    is_brief = at_ns - closed_ns < _CYCLE_SHARE_MIN * (at_ns - since_ns)
+    may_have_been_broken = any(
         run.events(member, kind, closed_ns + 1, at_ns)
         for member in path
         for kind in (Booted, PullFailed)
-    ):
+    )
+    if is_brief or may_have_been_broken:
         return NO_DIAGNOSIS
     message = (
         f"{format_nodes(path)} had been each other's sync sources since {format_seconds(closed_ns)}"

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterable, Mapping, Sequence
+from dataclasses import dataclass
 from typing import TypeVar
 
 from hearsay.checker.raft.timeline import Point, cluster_timeline, value_at
@@ -17,6 +18,17 @@ from hearsay.histories.text.formatting import join_names
 
 T = TypeVar("T")
 E = TypeVar("E", bound=NodeEvent)
+
+
+@dataclass(frozen=True, slots=True)
+class LogEnd:
+    """The last entry of a log; both fields are 0 if the log is empty."""
+
+    index: int
+    term: int
+
+    def is_newer_than(self, other: LogEnd) -> bool:
+        return (self.term, self.index) > (other.term, other.index)
 
 
 class ClusterTraces:
@@ -38,15 +50,15 @@ class ClusterTraces:
         trace = self.traces[node]
         return trace[: next(position for position, other in enumerate(trace) if other is event)]
 
-    def last_entry(self, node: str, at_ns: int) -> tuple[int, int]:
-        """Return (index, term) of the last entry in the log of ``node``; (0, 0) if it has none."""
-        return value_at(self.timeline.logs.get(node, ()), at_ns, (0, 0))
+    def last_entry(self, node: str, at_ns: int) -> LogEnd:
+        return LogEnd(*value_at(self.timeline.logs.get(node, ()), at_ns, (0, 0)))
 
     def source(self, node: str, at_ns: int) -> str:
         """Return the node from which ``node`` pulled entries; "" if there was none."""
         return value_at(self.timeline.sources.get(node, ()), at_ns, "")
 
     def role(self, node: str, at_ns: int) -> str:
+        """Return "follower", "pre_candidate", "candidate" or "leader"; "" before it has one."""
         return value_at(self.timeline.roles.get(node, ()), at_ns, "")
 
     def log(self, node: str, at_ns: int) -> dict[int, int]:
@@ -69,10 +81,10 @@ def replay_log(events: Iterable[NodeEvent]) -> dict[int, int]:
             case Booted(last_index=index, last_term=term) if log.get(index) == term:
                 # The node restarted with a prefix of its log; the rest did not survive.
                 log = {kept: term for kept, term in log.items() if kept <= index}
-            case (
-                Booted(last_index=index, last_term=term) | SnapshotInstalled(index=index, term=term)
-            ) if log.get(index) != term:
+            case Booted(last_index=index, last_term=term):
                 log = {index: term}  # This is another log, of which only the last entry is known.
+            case SnapshotInstalled(index=index, term=term) if log.get(index) != term:
+                log = {index: term}
             case _:
                 pass
     return log

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
-from typing import Final
+from typing import Final, NamedTuple
 
 from msgspec.structs import replace
 
@@ -55,13 +55,19 @@ class _Entry:
 class _State:
     """A node's state when a request was sent to it: its last applied index, and its role in words.
 
-    ``role`` is "" if the node restarted or changed its role before it answered.  ``may_lead`` is
-    false only if the node certainly was no leader during the whole request.
+    ``description`` is "" if the node restarted or changed its role before it answered.
+    ``may_lead`` is false only if the node certainly was no leader during the whole request.
     """
 
     applied: int
-    role: str
+    description: str
     may_lead: bool = True
+
+
+class _Replayed(NamedTuple):
+    applied: int
+    role: str | None
+    term: int
 
 
 class TraceDiagnoser:
@@ -95,10 +101,10 @@ class TraceDiagnoser:
                 if isinstance(event, Applied):
                     self._applied.setdefault(event.index, {}).setdefault(event.term, node)
                 elif isinstance(event, Answered):
-                    index = writes.get((event.client, event.sequence))
-                    if index is not None:
-                        entry = _Entry(history.op(index), node, event.index, event.term)
-                        self._entries.setdefault(index, entry)
+                    op_index = writes.get((event.client, event.sequence))
+                    if op_index is not None:
+                        entry = _Entry(history.op(op_index), node, event.index, event.term)
+                        self._entries.setdefault(op_index, entry)
 
     def diagnose(self, anomaly: Anomaly) -> Diagnosis:
         """Return the diagnosis of ``anomaly``; its text is empty if no cause is known."""
@@ -114,6 +120,12 @@ class TraceDiagnoser:
             return found
         if not self._traces:
             return diagnose_by_faults(self._history, anomaly)
+        return self._diagnose_by_traces(anomaly, ops, describer)
+
+    def _diagnose_by_traces(
+        self, anomaly: Anomaly, ops: Sequence[Op], describer: OpDescriber
+    ) -> Diagnosis:
+        """Look for a lost write, then for one applied twice; else describe the answering node."""
         answered = [op for op in ops if isinstance(op.outcome, Ok)]
         # The culprit is the operation that got the impossible answer.
         if (culprit := culprit_of(anomaly, answered)) is None:
@@ -132,9 +144,9 @@ class TraceDiagnoser:
         if (found := self._diagnose_double_apply(anomaly, entries, describer)) is not NO_DIAGNOSIS:
             return found
         # This is the newest entry that was acknowledged before the culprit began.
-        before = next((entry for entry in entries if precedes(entry.op, culprit)), None)
+        missed_write = next((entry for entry in entries if precedes(entry.op, culprit)), None)
         return self._diagnose_answer(
-            culprit, before, describer, self._describe_retry(anomaly, ops, describer)
+            culprit, missed_write, describer, self._describe_retry(anomaly, ops, describer)
         )
 
     def _diagnose_false_failure(self, ops: Sequence[Op], describer: OpDescriber) -> Diagnosis:
@@ -147,14 +159,13 @@ class TraceDiagnoser:
             if not isinstance(op.outcome, Failed) or not self._attempts.get(op.index):
                 continue
             suspects = self._suspect_attempts(op)
-            refused = [attempt for attempt in suspects if attempt.returned is not None]
             reasons = " and ".join(dict.fromkeys(map(_describe_failure, suspects)))
-            return Diagnosis(
-                f"{describer.brief_noun_phrase(op)} took effect, although {reasons}",
-                tuple(dict.fromkeys(attempt.node for attempt in refused)),
-                refused[-1].returned if refused else suspects[-1].departed,
-                "" if refused else RULE_DEFINITE_FAILURE,
-            )
+            text = f"{describer.brief_noun_phrase(op)} took effect, although {reasons}"
+            answered = [attempt for attempt in suspects if attempt.returned is not None]
+            if not answered:
+                return Diagnosis(text, at=suspects[-1].departed, rule=RULE_DEFINITE_FAILURE)
+            nodes = tuple(dict.fromkeys(attempt.node for attempt in answered))
+            return Diagnosis(text, nodes, at=answered[-1].returned)
         return NO_DIAGNOSIS
 
     def _suspect_attempts(self, op: Op) -> Sequence[Attempt]:
@@ -163,6 +174,7 @@ class TraceDiagnoser:
         Only a leader executes writes, and only those that were sent before it appended them.  If
         no attempt went to a leader, then a node forwarded one; most likely one it did not answer.
         """
+        # Each filter below is skipped if it would leave no attempt.
         sent = self._attempts[op.index]
         if (origin := self._origin_of(op)) is not None:
             leader, appended_at = origin
@@ -197,12 +209,12 @@ class TraceDiagnoser:
         return node, appended_at
 
     def _diagnose_answer(
-        self, culprit: Op, before: _Entry | None, describer: OpDescriber, retry_note: str
+        self, culprit: Op, missed_write: _Entry | None, describer: OpDescriber, retry_note: str
     ) -> Diagnosis:
         """Say which node gave the impossible answer in operation ``culprit``, and in what state.
 
         Args:
-            before: The log entry of a write that the answer should have reflected, if known.
+            missed_write: The log entry of a write that the answer should have reflected, if known.
             describer: Describes operations in words.
             retry_note: Text with which the diagnosis begins, or "". It says that an append took
                 effect more than once because its client sent it again.
@@ -214,10 +226,10 @@ class TraceDiagnoser:
             return Diagnosis(retry_note)
         message = f"{node} answered {describer.brief_noun_phrase(culprit)}"
         if attempt is not None and attempt.node == node and (state := self._state_of(attempt)):
-            message += f" as {state.role}" if state.role else ""
+            message += f" as {state.description}" if state.description else ""
             # An operation with its own entry went through the log, so lag cannot explain it.
-            if own is None and before is not None and state.applied < before.index:
-                missed = f"{describer.noun_phrase(before.op)} (entry {before.index})"
+            if own is None and missed_write is not None and state.applied < missed_write.index:
+                missed = f"{describer.noun_phrase(missed_write.op)} (entry {missed_write.index})"
                 message += f". When the request was sent, {node} had not yet applied {missed}"
         sent_ns = culprit.completed if attempt is None else attempt.departed
         faults = self._node_diagnoser.describe_circumstances([node], sent_ns)
@@ -247,10 +259,12 @@ class TraceDiagnoser:
             for event in trace
             if isinstance(event, Appended)
         }
-        own = digests.get((entry.index, entry.term))
+        digest = digests.get((entry.index, entry.term))
+        if digest is None:
+            return NO_DIAGNOSIS
         copies: dict[int, int] = {}  # The time at which each copy was applied, by its log index.
         for event in trace:
-            if isinstance(event, Applied) and digests.get((event.index, event.term), -1) == own:
+            if isinstance(event, Applied) and digests.get((event.index, event.term)) == digest:
                 copies.setdefault(event.index, event.at)
         if len(copies) < 2:
             return NO_DIAGNOSIS
@@ -308,7 +322,7 @@ class TraceDiagnoser:
         applied, role, term = _replay_state(
             self._traces[attempt.node], attempt.departed, attempt.returned
         )
-        if not role:
+        if role is None:
             return _State(applied, "")
         if role != "leader":
             return _State(applied, f"a {role.replace('_', '-')}", may_lead=False)
@@ -323,12 +337,10 @@ def _only_reads(op: Op) -> bool:
     return all(type(step) is Read for step in steps_of(op.call))
 
 
-def _replay_state(
-    trace: Sequence[NodeEvent], sent_ns: int, returned_ns: int
-) -> tuple[int, str, int]:
+def _replay_state(trace: Sequence[NodeEvent], sent_ns: int, returned_ns: int) -> _Replayed:
     """Return the applied index, the role and the term that a node had at ``sent_ns``.
 
-    The role is "" if the node restarted or changed its role before ``returned_ns``.
+    The role is ``None`` if the node restarted or changed its role before ``returned_ns``.
     """
     applied, role, term = 0, "follower", 0
     for event in trace:
@@ -336,14 +348,14 @@ def _replay_state(
             break
         if event.at > sent_ns:
             if isinstance(event, Booted | RoleChanged):
-                return applied, "", term
+                return _Replayed(applied, None, term)
         elif isinstance(event, Booted):
             applied, role = event.snapshot_index, "follower"
         elif isinstance(event, Applied | SnapshotInstalled):
             applied = event.index
         elif isinstance(event, RoleChanged):
             role, term = event.role, event.term
-    return applied, role, term
+    return _Replayed(applied, role, term)
 
 
 def _describe_failure(attempt: Attempt) -> str:

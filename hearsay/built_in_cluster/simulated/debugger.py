@@ -42,11 +42,11 @@ from hearsay.system_under_test.gossip_raft.simulation.scheduler import Scheduler
 
 TraceFunction: TypeAlias = Callable[[FrameType, str, Any], Any]
 
-_AUDITED_FUNCTIONS: Final = {
+_FUNCTION_TO_BLAME: Final = {
     Audit.FILES_HOLD_WRITES: "FileStorage._write",
     Audit.CODEC: "Codec.encode",
 }
-"""These audits check an earlier step of the same instant, and not the latest one."""
+"""For these audits, the culprit is the latest call of this function, not the latest step."""
 
 
 class StepId(NamedTuple):
@@ -67,8 +67,8 @@ class RecordedStep:
         targets: The nodes and clients to which it has decided to send a message.
         error: The last exception that came up in this step, and in no step before.
         broken: The audit that it has failed.
-        is_helper: True if it was an ordinary function that returned, and no method of ``Node`` or
-            coroutine.  A failed audit is blamed on such a step only if there is no other.
+        is_helper: True for a plain function outside ``Node``, such as an encoder.  A failed audit
+            is blamed on such a step only if there is no other.
     """
 
     id: StepId
@@ -82,7 +82,8 @@ class RecordedStep:
 
 def find_step(plan: SimulatedPlan, anomaly: Anomaly) -> tuple[StepId, str] | None:
     """Return the step to blame for ``anomaly``, and words that say why; ``None`` if none is."""
-    recorder = _Tracer(anomaly.until or anomaly.at or 0)
+    # A diagnosis may have moved ``at`` back to the cause; ``until`` is then when it showed.
+    recorder = _Tracer(until_ns=anomaly.until or anomaly.at or 0)
     simulated = recorder.simulate(plan)
     return next(_Suspects(recorder.steps[::-1], anomaly, simulated).by_certainty(), None)
 
@@ -200,7 +201,7 @@ class _Tracer:
         step = RecordedStep(StepId(now, code, self._counts[now, code]))
         if step.id == self._stop_at:
             pdb.Pdb().set_trace(frame)
-            return frame.f_trace
+            return frame.f_trace  # ``set_trace`` has put pdb's own hook there.
         self.steps.append(step)
         return partial(self._in_step, step)
 
@@ -215,10 +216,12 @@ class _Tracer:
         """Return the step to blame for ``audit``, which has failed just now."""
         recent = [step for step in self.steps if step.id.at_ns == self._scheduler.now]
         named = [
-            step for step in recent if step.id.code.co_qualname == _AUDITED_FUNCTIONS.get(audit)
+            step for step in recent if step.id.code.co_qualname == _FUNCTION_TO_BLAME.get(audit)
         ]
+        if named:
+            return named[-1]
         without_helpers = [step for step in recent if not step.is_helper]
-        return (named or without_helpers or self.steps)[-1]
+        return without_helpers[-1] if without_helpers else self.steps[-1]
 
     def _in_step(
         self, step: RecordedStep, frame: FrameType, event: str, value: Any
@@ -227,13 +230,14 @@ class _Tracer:
             error = value[1]
             # Every ``await`` ends with a ``StopIteration``.
             is_error = isinstance(error, Exception) and not isinstance(error, StopIteration)
-            if is_error and self._is_new(error):
+            if is_error and self._mark_if_new(error):
                 step.error = error
         elif event == "return" and step.error is None:
             if isinstance(node := frame.f_locals.get("self"), Node):
                 self._note_output(step, node, value)
             else:
-                step.is_helper = not frame.f_code.co_flags & CO_COROUTINE
+                is_coroutine = bool(frame.f_code.co_flags & CO_COROUTINE)
+                step.is_helper = not is_coroutine
         return frame.f_trace
 
     def _note_output(self, step: RecordedStep, node: Node, result: object) -> None:
@@ -250,10 +254,10 @@ class _Tracer:
             )
             sends += [(message.target, message.body) for message in result.messages]
         step.node = node.config.id
-        step.events = [event for event in events if self._is_new(event)]
-        step.targets = [target for target, body in sends if self._is_new(body)]
+        step.events = [event for event in events if self._mark_if_new(event)]
+        step.targets = [target for target, body in sends if self._mark_if_new(body)]
 
-    def _is_new(self, result: object) -> bool:
+    def _mark_if_new(self, result: object) -> bool:
         """Remember ``result``, and return whether this object is seen for the first time."""
         is_new = id(result) not in self._seen
         self._seen[id(result)] = result

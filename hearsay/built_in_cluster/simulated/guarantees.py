@@ -1,6 +1,8 @@
 """Compute how much time and memory a correct simulated cluster may need, from its configuration.
 
 Checkers need these bounds (``Guarantees``) as input, since traces do not record them.
+
+The margins in them are guesses.
 """
 
 from __future__ import annotations
@@ -28,6 +30,8 @@ FOLLOWER_LAG_MAX: Final = 1_000
 A commit may have to wait for a follower to catch up. So the liveness check extends its deadline for
 commits by the time needed to fetch this many.
 """
+_COMMIT_STEPS: Final = 20
+"""The messages and syncs that a commit may take, besides those for catching up."""
 ENTRY_BYTES_MIN: Final = 32
 """Every log entry counts as at least this many bytes toward ``uncommitted_bytes_max``."""
 
@@ -80,7 +84,7 @@ def stall_max_s(plan: SimulatedPlan) -> float | None:
 
 def _time_limits(simulation: ClusterOptions, node: NodeConfig) -> StepLimits | None:
     network, disk = simulation.network, simulation.disk
-    if simulation.rare or disk.hiccup or not network.link_noise.is_zero:
+    if simulation.rare > 0 or disk.hiccup > 0 or not network.link_noise.is_zero:
         return None  # Chance alone may delay nodes without any bound.
     if simulation.churn is not None:
         return None  # Leaders change, and refuse writes, without any fault.
@@ -94,16 +98,17 @@ def _time_limits(simulation: ClusterOptions, node: NodeConfig) -> StepLimits | N
     rounds = _election_rounds(simulation, node)
     if rounds is None:
         return None
-    # Before it can commit, a node may have to fetch ``FOLLOWER_LAG_MAX`` entries: two steps per
-    # batch.
+
+    # Before a commit, a follower may have to find a source that answers, and then catch up.
+    find_source_ns = timeout_ns + node.request_timeout_ns + node.pull_wait_ns
+    catch_up_steps = 2 * FOLLOWER_LAG_MAX // node.entries_max  # Two steps for each batch.
+    round_trip_ns = 2 * step_ns
     return StepLimits(
         election_ns=rounds * timeout_ns,
         step_down_ns=2 * timeout_ns + node.heartbeat_interval_ns,
-        commit_ns=timeout_ns
-        + node.request_timeout_ns
-        + node.pull_wait_ns
-        + (20 + 2 * FOLLOWER_LAG_MAX // node.entries_max) * step_ns,
-        may_resign=2 * step_ns >= DELAY_GAIN_MIN,
+        commit_ns=find_source_ns + (_COMMIT_STEPS + catch_up_steps) * step_ns,
+        # A leader hands over to a node that is faster by this much, which slow steps allow.
+        may_resign=round_trip_ns >= DELAY_GAIN_MIN,
     )
 
 
@@ -115,7 +120,8 @@ def _election_rounds(simulation: ClusterOptions, node: NodeConfig) -> int | None
     the candidate's own vote, and one more message for the request.
     """
     network, disk = simulation.network, simulation.disk
-    one_way_ns = (network.latency_min_ns + network.latency_max_ns) * (1 + network.jitter / 3) / 2
+    mean_jitter = network.jitter / 3  # The network scales it by the square of a uniform sample.
+    one_way_ns = (network.latency_min_ns + network.latency_max_ns) * (1 + mean_jitter) / 2
     vote_request_ns = 3 * one_way_ns + (disk.sync_min_ns + disk.sync_max_ns) / 2
     spread_ns = node.election_timeout_max_ns - node.election_timeout_min_ns
     if vote_request_ns >= spread_ns:

@@ -24,7 +24,7 @@ from hearsay.nemesis.schedules.schedule import TimedFault
 from hearsay.nemesis.schedules.trigger import LogsLine
 
 ROUND_ELECTIONS: Final = 10
-"""The length of a round, in shortest election time-outs."""
+"""The length of a round, in shortest election time-outs; a guess."""
 
 _REPAIR_EVENTS: Final = ('"type":"truncated"', '"type":"appended"', '"type":"committed"')
 

@@ -2,7 +2,7 @@
 
 Such faults do harm only in a narrow range: a leader that is a little slow is worse than one that is
 very slow, and is replaced.  So their strength is sampled around the election time-out, and they
-last for longer than the cluster may stall.
+last for longer than the cluster may stall.  The exact ranges are guesses.
 
 A ``Relay`` is a follower from which another follower pulls entries.
 """
@@ -12,7 +12,7 @@ from __future__ import annotations
 import random
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass
-from typing import Final
+from typing import Final, NamedTuple
 
 from hearsay.base.names import NodeId
 from hearsay.base.units import MS, Nanos
@@ -51,29 +51,32 @@ class Degradations:
 
     def slow_leader(self) -> list[TimedFault]:
         """Delay the leader's messages so much that they are late, but not overdue."""
-        return self._in_turn(SlowLinks(Leader(), self._elections(0.25, 0.6)))
+        return self._staggered(SlowLinks(Leader(), self._sample_timeouts_ns(0.25, 0.6)))
 
     def full_leader(self) -> list[TimedFault]:
-        return self._in_turn(DiskFull(Leader(), reclaims=True))
+        return self._staggered(DiskFull(Leader(), reclaims=True))
 
     def sick_minority(self) -> list[TimedFault]:
         """Degrade the leader in any way, and up to a minority of nodes with it."""
         count = self.rng.randint(1, minority_size(len(self.nodes)))
-        # Those that are hit at once cannot take over; those hit later may just have done so.
         others = [self.rng.choice((Leader(), Follower(), Relay())) for _ in range(count - 1)]
-        gap_ns = self._elections(0.1, 6)
-        return self._in_turn(*map(self._sickness, (Leader(), *others)), gap_ns=gap_ns)
+        # After a short gap, the next fault hits a node before it can take over.  After a long one,
+        # ``Leader()`` is the successor.
+        gap_ns = self._sample_timeouts_ns(0.1, 6)
+        return self._staggered(*map(self._sickness, (Leader(), *others)), gap_ns=gap_ns)
 
     def sick_relay(self) -> list[TimedFault]:
         """Let a follower pull from another one, which then gets no more entries."""
         source_fails = DiskFull(Relay(), reclaims=True)
-        return self._in_turn(Shun(Follower()), source_fails, gap_ns=self._elections(4, 5))
+        return self._staggered(
+            Shun(Follower()), source_fails, gap_ns=self._sample_timeouts_ns(4, 5)
+        )
 
     def distant_hub(self) -> list[TimedFault]:
         """Let a node miss a snapshot, and then be the only one that reaches a majority."""
         center = Named((self.rng.choice(self.nodes),))
         away = TimedFault(
-            at_ns=self._first_ns, duration_ns=self._elections(8, 10), fault=Kill(center)
+            at_ns=self._first_ns, duration_ns=self._sample_timeouts_ns(8, 10), fault=Kill(center)
         )
         hub = TimedFault(
             at_ns=Nanos(away.end_ns - MS),
@@ -86,7 +89,7 @@ class Degradations:
     def _first_ns(self) -> Nanos:
         return Nanos(4 * self.election_ns)
 
-    def _in_turn(self, *faults: Fault, gap_ns: int = 0) -> list[TimedFault]:
+    def _staggered(self, *faults: Fault, gap_ns: int = 0) -> list[TimedFault]:
         """Begin ``faults`` one after the other, and end them together."""
         starts_ns = [self._first_ns + number * gap_ns for number in range(len(faults))]
         end_ns = starts_ns[-1] + self.lasting_ns
@@ -97,17 +100,19 @@ class Degradations:
 
     def _sickness(self, target: Target) -> Fault:
         rng = self.rng
-        delay_ns = self._elections(0.1, 3)
+        delay_ns = self._sample_timeouts_ns(0.1, 3)
         direction = rng.choice(tuple(Direction))
         share = round(rng.uniform(0.2, 0.95), 2)
-        narrow = Throttled(rng.choice((1_000, 3_000, 10_000, 30_000)))
+        throttled = Throttled(rng.choice((1_000, 3_000, 10_000, 30_000)))
         choices: tuple[Fault, ...] = (
             SlowLinks(target, delay_ns, direction=direction),
             SlowRandom(target, delay_ns, delay_ns, direction=direction),
             LossyLinks(target, loss=share),
             Isolate(target, how=Slow(delay_ns)),
-            Isolate(target, how=narrow),
-            rng.choice((OneWay(target, All(), how=narrow), OneWay(All(), target, how=narrow))),
+            Isolate(target, how=throttled),
+            rng.choice(
+                (OneWay(target, All(), how=throttled), OneWay(All(), target, how=throttled))
+            ),
             Isolate(
                 target, how=RpcFault(RpcFaultKind.DELAY, probability=share, latency_ns=delay_ns)
             ),
@@ -115,25 +120,29 @@ class Degradations:
             Isolate(target, how=DROP_PULLS),
             Isolate(target, how=DROP_HEARTBEATS),
             DiskSlow(target, delay_ns),
-            DiskSlow(target, delay_ns),
+            DiskSlow(target, delay_ns),  # Twice, so that it is chosen more often.
             DiskFull(target, reclaims=rng.random() < 0.5),
             rng.choice((DiskReadOnly(target), DiskFailSync(target))),
         )
         return rng.choice(choices)
 
-    def _elections(self, least: float, most: float) -> Nanos:
+    def _sample_timeouts_ns(self, least: float, most: float) -> Nanos:
         """Sample a multiple of the election time-out; each order of magnitude is equally likely."""
         factor = least * (most / least) ** self.rng.random()
         return Nanos(int(factor * self.election_ns) // MS * MS)
 
 
-Scenario = Callable[[Degradations], list[TimedFault]]
-SCENARIOS: Final[tuple[tuple[Scenario, tuple[int, ...]], ...]] = (
-    (Degradations.slow_leader, (3,)),
-    (Degradations.sick_minority, (3, 4)),
-    (Degradations.sick_relay, (5,)),
-    (Degradations.full_leader, (3,)),
-    (Degradations.distant_hub, (5,)),
-    (Degradations.sick_minority, (5, 5, 7, 9)),
+class Scenario(NamedTuple):
+    sample: Callable[[Degradations], list[TimedFault]]
+    cluster_sizes: tuple[int, ...]
+
+
+SCENARIOS: Final = (
+    Scenario(Degradations.slow_leader, cluster_sizes=(3,)),
+    Scenario(Degradations.sick_minority, cluster_sizes=(3, 4)),
+    Scenario(Degradations.sick_relay, cluster_sizes=(5,)),
+    Scenario(Degradations.full_leader, cluster_sizes=(3,)),
+    Scenario(Degradations.distant_hub, cluster_sizes=(5,)),
+    Scenario(Degradations.sick_minority, cluster_sizes=(5, 5, 7, 9)),
 )
-"""The scenarios that consecutive seeds go through, each with the sizes of its cluster."""
+"""The scenarios that consecutive seeds go through."""

@@ -1,6 +1,7 @@
 """The sampled settings of a simulated run, which an explorer may adjust.
 
-An *explorer* is a strategy that turns a seed into a plan; ``explorers.py`` lists them.
+An *explorer* is a strategy that turns a seed into a plan; ``explorers.py`` lists them.  The sizes
+and shares here are guesses.
 """
 
 from __future__ import annotations
@@ -59,6 +60,12 @@ class PlanDraft:
     settle_max_ns: int = SETTLE_MAX_NS
 
 
+def int_setting(node: NodeSettings, name: str) -> int:
+    value = node[name]
+    assert isinstance(value, int), f"{name} must have been sampled"
+    return value
+
+
 def with_large_drift_bound(draft: PlanDraft) -> PlanDraft:
     """Set the nodes' limit on clock drift to 90%, and let clocks drift up to that limit.
 
@@ -66,7 +73,8 @@ def with_large_drift_bound(draft: PlanDraft) -> PlanDraft:
     keeps answering reads long after its lease should have ended.
     """
     bound_ppm = 900_000
-    # Two clocks that drift at this rate in opposite directions are just within the limit.
+    # Two clocks that drift at this rate in opposite directions are just within the limit b:
+    # (1 + d) / (1 - d) = 1 + b gives d = b / (2 + b).
     drift_ppm = bound_ppm * PPM // (2 * PPM + bound_ppm)
     return replace(
         draft,
@@ -76,8 +84,8 @@ def with_large_drift_bound(draft: PlanDraft) -> PlanDraft:
 
 
 def with_large_entries(draft: PlanDraft, size_bytes: int) -> PlanDraft:
-    """Make some entries so large that a link needs 2 % of an election time-out for each."""
-    election_ns = int(draft.node["election_timeout_min_ns"] or 0)
+    """Make some entries so large that a link carries only 50 of them in an election time-out."""
+    election_ns = int_setting(draft.node, "election_timeout_min_ns")
     bytes_per_s = 50 * size_bytes * SECOND // election_ns
     node = {name: value for name, value in draft.node.items() if name != "request_bytes_max"}
     node |= {
@@ -85,7 +93,8 @@ def with_large_entries(draft: PlanDraft, size_bytes: int) -> PlanDraft:
         "snapshot_bytes_max": 8 * size_bytes,
         "snapshot_chunk_bytes": size_bytes // 2,
     }
-    # A snapshot holds several such entries, so no link or disk could keep up with one for each.
+    # Take a snapshot at most every 20 entries.  It is as large as several of them, so more
+    # snapshots would overload links and disks.
     node["snapshot_entries_max"] = max(int(node.get("snapshot_entries_max") or 10_000), 20)
     return replace(
         draft,

@@ -3,6 +3,8 @@
 A run with every feature switched on hides bugs that show only with some of them off. So each seed
 also picks a subset of the fault kinds. It may also make the nodes' size limits (for batches, logs
 and snapshots) so small that they are reached all the time.
+
+The shares, and the values among which a seed chooses, are guesses.
 """
 
 from __future__ import annotations
@@ -22,6 +24,7 @@ from hearsay.built_in_cluster.adapter.tuning import SMALL_BATCH_BYTES, sample_se
 from hearsay.built_in_cluster.simulated.exploration.sampled_settings import (
     NodeSettings,
     PlanDraft,
+    int_setting,
     sample_byte_limits,
     sample_compaction,
     with_large_drift_bound,
@@ -161,7 +164,8 @@ def sample_plan(
 
     simulation = _lift_batch_limits(options, _simulation_options(options, draft))
     plan = SimulatedPlan(options=options, schedule=schedule, simulation=simulation, objects=objects)
-    may_extend = adjust is None and fixed.keys().isdisjoint({"time_s", "schedule"})
+    is_designed_by_caller = adjust is not None
+    may_extend = not is_designed_by_caller and fixed.keys().isdisjoint({"time_s", "schedule"})
     return _extend_hub(_extend_for_min_calls(plan, draft)) if may_extend else plan
 
 
@@ -219,11 +223,20 @@ def _run_options(
     workload_of(options, objects)  # A wrong --option must show before any seed is simulated.
     refuse_message_limit(options)
 
-    with_defaults = workload_of(structs.replace(options, workload_options={}), objects)
-    sampled = _sample_options(derive_rng(seed, "swarm", "options"), with_defaults)
-    chosen = sampled | draft.options.workload_options | fixed.get("workload_options", {})
-    options = structs.replace(options, workload_options=chosen)
+    options = _with_workload_options(seed, options, draft, fixed, objects)
+    return _with_possible_faults(options, fixed)
 
+
+def _with_workload_options(
+    seed: int, options: RunOptions, draft: PlanDraft, fixed: Mapping[str, Any], objects: UserObjects
+) -> RunOptions:
+    with_defaults = workload_of(structs.replace(options, workload_options={}), objects)
+    sampled = _sample_workload_options(derive_rng(seed, "swarm", "options"), with_defaults)
+    chosen = sampled | draft.options.workload_options | fixed.get("workload_options", {})
+    return structs.replace(options, workload_options=chosen)
+
+
+def _with_possible_faults(options: RunOptions, fixed: Mapping[str, Any]) -> RunOptions:
     options = options_for_schedule(options, SIMULATED_FAULTS)
     if fixed.keys().isdisjoint({"faults", "schedule"}):
         possible = tuple(kind for kind in options.faults if NODES_MIN[kind] <= options.nodes)
@@ -275,7 +288,7 @@ def _safe_for_leases(options: RunOptions) -> RunOptions:
     return structs.replace(options, faults=kept)
 
 
-def _sample_options(rng: random.Random, workload: Workload) -> dict[str, Setting]:
+def _sample_workload_options(rng: random.Random, workload: Workload) -> dict[str, Setting]:
     """Sample options for client behaviour and key choice; return those that are not defaults."""
     sampled: dict[str, Setting] = {
         "clients": rng.choice(("pinned", "pinned", "roaming")),
@@ -285,9 +298,12 @@ def _sample_options(rng: random.Random, workload: Workload) -> dict[str, Setting
         "key-distribution": rng.choice(("uniform", "uniform", "zipf", "hot")),
         "deletes-percent": rng.choice((0, 0, DELETES_PERCENT)),
     }
-    # An option that the workload does not have is left out, too.
-    known = {option.name: option.default for option in options(workload)}
-    return {name: value for name, value in sampled.items() if known.get(name, value) != value}
+    defaults = {option.name: option.default for option in options(workload)}
+    return {
+        name: value
+        for name, value in sampled.items()
+        if name in defaults and value != defaults[name]
+    }
 
 
 def _sample_faults(rng: random.Random) -> tuple[str, ...]:
@@ -302,7 +318,7 @@ def _sample_pace(rng: random.Random, node: NodeSettings) -> FaultTiming:
     In half of the runs the times scale with the election time-out, so that faults begin and end in
     the middle of elections.
     """
-    election_max_ns = int(node["election_timeout_max_ns"] or 0)
+    election_max_ns = int_setting(node, "election_timeout_max_ns")
     # All numbers below count in ``unit_ns``: a millisecond, or 1/2000 of the election time-out.
     shortest, recovery = rng.choice(((2000, 1500), (500, 1500), (500, 200), (100, 100)))
     unit_ns = rng.choice((MS, election_max_ns // 2_000))
@@ -322,7 +338,7 @@ def _sample_node_settings(rng: random.Random, election_ms: int) -> NodeSettings:
     settings: NodeSettings = {
         "election_timeout_min_ns": election_ms * MS,
         "election_timeout_max_ns": (election_ms + spread_ms) * MS,
-        "heartbeat_interval_ns": election_ms * rng.choice((100, 200, 200, 200)) // 1000 * MS,
+        "heartbeat_interval_ns": election_ms * rng.choice((10, 20, 20, 20)) // 100 * MS,
         "pull_wait_ns": sample_setting(rng, "pull_wait_ms") * MS,
         "request_timeout_ns": sample_setting(rng, "request_timeout_ms") * MS,
         "commit_notice_delay_ns": sample_setting(rng, "commit_notice_delay_ms") * MS,
@@ -346,7 +362,7 @@ def _sample_queue_limits(rng: random.Random) -> NodeSettings:
 
 def _sample_size_and_distance(rng: random.Random, draft: PlanDraft) -> PlanDraft:
     """Give some runs large entries, and some a round trip near the election time-out."""
-    election_ns = int(draft.node["election_timeout_min_ns"] or 0)
+    election_ns = int_setting(draft.node, "election_timeout_min_ns")
     if rng.random() < LARGE_ENTRIES_SHARE:
         draft = with_large_entries(draft, rng.choice((5_000, 100_000)))
     if rng.random() < DISTANT_SHARE:
@@ -366,7 +382,8 @@ def _sample_network(rng: random.Random, election_ms: int, *, reliable: bool) -> 
         duplication=rng.choice((0.0, 0.0, 0.01, 0.05)),
         straggling=rng.choice((0.0, 0.0, 0.01, 0.05)),
     )
-    slowest_us = min(rng.choice((2_000, 2_000, 10_000, 40_000)), election_ms * 20)
+    limit_us = election_ms * 1000 // 50  # 2 % of the time-out.
+    slowest_us = min(rng.choice((2_000, 2_000, 10_000, 40_000)), limit_us)
     return NetworkOptions(
         latency_min_ns=min(200, slowest_us) * US,
         latency_max_ns=slowest_us * US,
@@ -394,9 +411,11 @@ def _fit_to_load(draft: PlanDraft) -> PlanDraft:
     options, node, network, disk = draft.options, draft.node, draft.network, draft.disk
     pull_ns = 2 * _one_way_ns(network) + disk.sync_max_ns
     entries_min = math.ceil(options.rate_hz * pull_ns / SECOND)
-    entries_max = max(int(node["entries_max"] or 0), entries_min)
+    entries_max = max(int_setting(node, "entries_max"), entries_min)
     # An answer must be possible within one attempt, which gets half of the call's time-out.
     timeout_ms = max(options.operation_timeout_ms, 2 * _call_latency_ns(network, disk) // MS)
+
+    # The network drops a message that is far above the nodes' limit, as a real transport would.
     has_small_batches = "batch_bytes_max" in node and not draft.padding_bytes
     limit_bytes = 3 * SMALL_BATCH_BYTES // 2 if has_small_batches else None
     return replace(
@@ -432,24 +451,25 @@ def _extend_for_min_calls(plan: SimulatedPlan, draft: PlanDraft) -> SimulatedPla
     # Use the sampled values, so that options set by the user do not shift the faults in time.
     rate_hz, concurrency = draft.options.rate_hz, draft.options.concurrency
     call_ns = max(SECOND / rate_hz, _call_latency_ns(draft.network, draft.disk) / concurrency)
-    longest_ns = int(draft.node["election_timeout_max_ns"] or 0)
-    lost_ns = 2 * longest_ns + draft.options.operation_timeout_ms * MS // 2
+    election_max_ns = int_setting(draft.node, "election_timeout_max_ns")
+    warm_up_ns = 2 * election_max_ns + draft.options.operation_timeout_ms * MS // 2
 
     options, steps = plan.options, plan.schedule.steps
     # The last step of a schedule is the healing, and no fault.
     gaps_ns = _fault_free_gaps_ns(steps[:-1], int(options.time_s * SECOND))
-    is_blocking = draft.concurrent_faults > 1 and any(
+    may_deadlock = draft.concurrent_faults > 1 and any(
         isinstance(step.fault, MembershipFault) for step in steps
     )
-    counted = gaps_ns[:1] if is_blocking else gaps_ns
-    usable_ns = sum(max(0, gap_ns - lost_ns) for gap_ns in counted)
+    counted_gaps_ns = gaps_ns[:1] if may_deadlock else gaps_ns
+    usable_ns = sum(max(0, gap_ns - warm_up_ns) for gap_ns in counted_gaps_ns)
     missing_ns = int(FAULT_FREE_CALLS_MIN * call_ns) - usable_ns
     if missing_ns <= 0:
         return plan
 
-    # The last period that counts is the one that grows, and it may not even cover its deduction.
-    missing_ns += max(0, lost_ns - counted[-1])
-    if is_blocking:
+    # The added time goes to the last of these gaps.  If that is shorter than the warm-up, the rest
+    # of the warm-up comes on top.
+    missing_ns += max(0, warm_up_ns - counted_gaps_ns[-1])
+    if may_deadlock:
         steps = tuple(structs.replace(step, at_ns=step.at_ns + missing_ns) for step in steps)
     time_s = options.time_s + math.ceil(missing_ns / SECOND)
     return replace(

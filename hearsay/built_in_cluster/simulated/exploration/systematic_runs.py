@@ -8,6 +8,8 @@ of a cluster with small limits, in which only the eighth of the ``CASES`` happen
 Each public function is an *explorer*, which ``--explore`` selects: it turns a seed and the options
 that the user has ``given`` into a plan.  A *variant* is one form of a kind of fault, such as
 "kill:loop".  *Churn* is a stream of administrative requests, such as transfers of leadership.
+
+The shares, sizes and times of these runs are guesses, unless a comment gives their reason.
 """
 
 from __future__ import annotations
@@ -17,7 +19,7 @@ import random
 from collections.abc import Callable, Iterator, Sequence
 from dataclasses import replace
 from functools import partial
-from typing import Any, Final
+from typing import Any, Final, NamedTuple, TypeVar
 
 from msgspec import structs
 
@@ -37,7 +39,7 @@ from hearsay.built_in_cluster.simulated.plan import SimulatedPlan
 from hearsay.nemesis.faults.target import minority_size
 from hearsay.nemesis.kinds.kinds import variants_of, without_variant
 from hearsay.nemesis.planning.plan import FaultTiming
-from hearsay.nemesis.schedules.schedule import Schedule, heal_at
+from hearsay.nemesis.schedules.schedule import Schedule, TimedFault, heal_at
 from hearsay.options.ineffective import PLAIN_READ_WORKLOADS, needs_plain_reads
 from hearsay.options.options import GivenOptions
 from hearsay.system_under_test.gossip_raft.core.raw_log import Retention
@@ -52,34 +54,59 @@ from hearsay.workloads.catalogue import options as options_of
 from hearsay.workloads.options import Setting
 from hearsay.workloads.stock.register import DELETES_PERCENT
 
-_VARIANTS: Final = [kind for kind in NODES_MIN if not variants_of(kind)]
-VARIANTS: Final = tuple(derive_rng(0, "variants").sample(_VARIANTS, len(_VARIANTS)))
+T = TypeVar("T")
+
+
+def _shuffled(name: str, items: Sequence[T]) -> tuple[T, ...]:
+    return tuple(derive_rng(0, name).sample(items, len(items)))
+
+
+VARIANTS: Final = _shuffled("variants", [kind for kind in NODES_MIN if not variants_of(kind)])
 """Every variant of a fault that the simulator has; shuffled, so that similar ones are far apart."""
 
-_ALIKE: Final = ("partition", "slow", "lossy", "connections", "calls", "gossip-cut", "clock")
+_LINK_AND_CLOCK_FAMILIES: Final = (
+    "partition",
+    "slow",
+    "lossy",
+    "connections",
+    "calls",
+    "gossip-cut",
+    "clock",
+)
 # A slow close acts only through the kill that follows it, and the two take up a whole run.
-_SHARING: Final = tuple(
+_TWO_TO_A_RUN: Final = tuple(
     kind
     for kind in VARIANTS
-    if without_variant(kind) in _ALIKE and kind != "connections:slow-close"
+    if without_variant(kind) in _LINK_AND_CLOCK_FAMILIES and kind != "connections:slow-close"
 )
-_CASES: Final = (
-    *((kind,) for kind in VARIANTS if kind not in _SHARING),
-    *(_SHARING[first : first + 2] for first in range(0, len(_SHARING), 2)),
+CASES: Final = _shuffled(
+    "cases",
+    (
+        *((kind,) for kind in VARIANTS if kind not in _TWO_TO_A_RUN),
+        *(_TWO_TO_A_RUN[first : first + 2] for first in range(0, len(_TWO_TO_A_RUN), 2)),
+    ),
 )
-CASES: Final = tuple(derive_rng(0, "cases").sample(_CASES, len(_CASES)))
 """The variants of each run of ``alone``.
 
 Faults of links and clocks reach much the same code, and leave nothing behind. So two of them take
 turns in one run, which lets all variants fit into a short campaign.
 """
 
-_STATEFUL: Final = ("crash", "damage", "disk", "membership", "power", "transfer-cut")
-_REPEATED: Final = VARIANTS + 2 * tuple(
-    kind for kind in VARIANTS if without_variant(kind) in _STATEFUL
+_DISK_AND_MEMBERSHIP_FAMILIES: Final = (
+    "crash",
+    "damage",
+    "disk",
+    "membership",
+    "power",
+    "transfer-cut",
 )
-PAIRED: Final = tuple(derive_rng(0, "pairs").sample(_REPEATED, len(_REPEATED)))
-"""The variants as pairs take them.
+PAIRED: Final = _shuffled(
+    "pairs",
+    VARIANTS
+    + 2
+    * tuple(kind for kind in VARIANTS if without_variant(kind) in _DISK_AND_MEMBERSHIP_FAMILIES),
+)
+"""The first fault of each run of ``pairs``.
 
 The many faults of links all lose or delay messages. Each fault of disks or of the membership leads
 to code of its own, so those come three times.
@@ -135,9 +162,11 @@ _SMALL_LIMITS: Final[dict[str, tuple[Any, ...]]] = {
 """Like ``_SMALL_SETTINGS``, values that a few seconds with some hundred calls reach."""
 
 # In a chain, followers may pull entries from other followers.  In a star, all pull from the leader.
+_DEFAULT_SHAPE: Final[NodeSettings] = {}
+_LINE: Final[NodeSettings] = {"children_max": 1}
 _CHAINS: Final[tuple[NodeSettings, ...]] = (
-    {},
-    {"children_max": 1},
+    _DEFAULT_SHAPE,
+    _LINE,
     {"children_max": 2},
     {"depth_max": 1},
     {"children_max": 2, "depth_max": 6},
@@ -146,7 +175,8 @@ _STARS: Final[tuple[NodeSettings, ...]] = (
     {"shape": "star"},
     {"shape": "star", "heartbeats": "plain"},
 )
-_TOPOLOGIES: Final[tuple[NodeSettings, ...]] = (*_CHAINS, *_STARS, {}, {}, {"children_max": 1})
+_TOPOLOGIES: Final = (*_CHAINS, *_STARS, _DEFAULT_SHAPE, _DEFAULT_SHAPE, _LINE)
+"""Those that are repeated are chosen more often."""
 
 _WRITING_WORKLOADS: Final = ("unique-ids", "total-queue")
 """Nearly every call of these workloads adds a small entry to the log."""
@@ -170,17 +200,27 @@ _FAULTS_FOR_READS: Final = {
     "lease": ("pause-cut", "membership:storm", "transfer-cut"),
     "mixed": ("clock-cut",),
 }
-"""The faults that end a lease early; linearizable reads must hold even beside a broken one."""
+"""The faults for each value of --reads.
+
+Lease reads get those that end a lease early.  Mixed reads get one that breaks leases, since their
+linearizable reads must still be right.
+"""
 
 
-def _workload_cases() -> Iterator[tuple[str, dict[str, Setting]]]:
+class WorkloadCase(NamedTuple):
+    workload: str
+    settings: dict[str, Setting]
+    reads: str | None = None
+
+
+def _workload_cases() -> Iterator[WorkloadCase]:
     for name, workload in WORKLOADS.items():
-        yield name, {}
+        yield WorkloadCase(name, {})
         for option in options_of(workload):
             for value in _OPTION_VALUES.get(option.name, ()):
-                yield name, {option.name: value}
+                yield WorkloadCase(name, {option.name: value})
     for reads in 3 * tuple(_FAULTS_FOR_READS):  # A lease is seldom read just as it ends.
-        yield "register", {"reads": reads}
+        yield WorkloadCase("register", {}, reads=reads)
 
 
 WORKLOAD_CASES: Final = tuple(_workload_cases())
@@ -189,6 +229,8 @@ WORKLOAD_CASES: Final = tuple(_workload_cases())
 _DISTANT_SHARE: Final = 0.25
 """The share of the runs of ``workloads`` that have long links."""
 
+_LARGE_ENTRIES_SHARE: Final = 0.3
+"""The share of the runs of ``degraded`` that have large entries."""
 _DEGRADED_ELECTION_NS: Final = 400 * MS
 """With less, a leader that is slow by a tenth of the time-out would not be worth replacing."""
 _PROOF_S: Final = 2
@@ -291,7 +333,7 @@ def branches(seed: int, given: GivenOptions) -> SimulatedPlan:
     faults = ("partition:isolate", "partition:one-way")
     plan = _dense_plan(seed, faults, options, given, adjust, topologies=_CHAINS)
     nodes, until_ns = plan.simulation.node_names, int(plan.options.time_s * SECOND)
-    if plan.options.faults != faults or plan.options.schedule is not None:
+    if _user_replaced_faults(plan, faults):
         return plan  # The user's options rule these faults out.
     steps = dead_branch_faults(rng, nodes, _ELECTION_NS, until_ns)
     schedule = Schedule(steps=(*steps, heal_at(until_ns))) if steps else plan.schedule
@@ -323,7 +365,7 @@ def resizes(seed: int, given: GivenOptions) -> SimulatedPlan:
         },
         given,
         adjust,
-        topologies=(*_CHAINS[:2], *_STARS),
+        topologies=(_DEFAULT_SHAPE, _LINE, *_STARS),
     )
 
 
@@ -355,11 +397,11 @@ def degraded(seed: int, given: GivenOptions) -> SimulatedPlan:
         )
         if scenario is Degradations.distant_hub:
             return _with_slow_snapshots(calm)
-        return with_large_entries(calm, 5_000) if rng.random() < _SMALL_SHARE else calm
+        return with_large_entries(calm, 5_000) if rng.random() < _LARGE_ENTRIES_SHARE else calm
 
     options = {"nodes": rng.choice(sizes), "workload": rng.choice(("register", "unique-ids"))}
     faults = ("slow", "disk")
-    topologies = _CHAINS if scenario is Degradations.sick_minority else _CHAINS[:1]
+    topologies = _CHAINS if scenario is Degradations.sick_minority else (_DEFAULT_SHAPE,)
     plan = _dense_plan(
         seed,
         faults,
@@ -370,8 +412,11 @@ def degraded(seed: int, given: GivenOptions) -> SimulatedPlan:
         topologies=topologies,
     )
     limit_s = stall_max_s(plan)
-    has_other_faults = plan.options.faults != faults or plan.options.schedule is not None
-    if has_other_faults or limit_s is None or minority_size(plan.options.nodes) == 0:
+    if (
+        _user_replaced_faults(plan, faults)
+        or limit_s is None
+        or minority_size(plan.options.nodes) == 0
+    ):
         return plan  # The user's options rule these scenarios out.
 
     sampler = Degradations(
@@ -382,6 +427,15 @@ def degraded(seed: int, given: GivenOptions) -> SimulatedPlan:
     )
     steps = scenario(sampler)
     time_s = float(given.get("time_s") or math.ceil(steps[-1].end_ns / SECOND) + 1)
+    return _with_steps(plan, steps, time_s)
+
+
+def _user_replaced_faults(plan: SimulatedPlan, faults: tuple[str, ...]) -> bool:
+    return plan.options.faults != faults or plan.options.schedule is not None
+
+
+def _with_steps(plan: SimulatedPlan, steps: Sequence[TimedFault], time_s: float) -> SimulatedPlan:
+    """Let ``plan`` last for ``time_s``, with as much of ``steps`` as fits."""
     end_ns = round(time_s * SECOND)
     within_time = (
         structs.replace(step, duration_ns=min(step.end_ns, end_ns) - step.at_ns)
@@ -396,7 +450,7 @@ def degraded(seed: int, given: GivenOptions) -> SimulatedPlan:
 
 
 def _with_slow_snapshots(draft: PlanDraft) -> PlanDraft:
-    """Make the transfer of a snapshot take several election time-outs, of a hundred chunks."""
+    """Cut a snapshot into about 100 chunks, so that its transfer outlasts several elections."""
     draft = with_large_entries(draft, 5_000)
     node = draft.node | {"snapshot_entries_max": 5, "log_keep": 10, "snapshot_chunk_bytes": 150}
     return _with_latency(replace(draft, node=node), _DEGRADED_ELECTION_NS // 40)
@@ -415,11 +469,11 @@ def _with_latency(draft: PlanDraft, one_way_ns: int) -> PlanDraft:
 def workloads(seed: int, given: GivenOptions) -> SimulatedPlan:
     """Return the plan of a run with the next of the ``WORKLOAD_CASES``, and changes of leader."""
     rounds, position = divmod(seed, len(WORKLOAD_CASES))
-    workload, settings = WORKLOAD_CASES[position]
+    workload, settings, reads = WORKLOAD_CASES[position]
     options: dict[str, Any] = {"workload": workload, "at_once": 1}
     faults: tuple[str, ...] = (PAIRED[seed % len(PAIRED)], COMPANIONS[rounds % len(COMPANIONS)])
-    if (reads := settings.get("reads")) is not None:
-        options["reads"], faults = reads, _FAULTS_FOR_READS[str(reads)]
+    if reads is not None:
+        options["reads"], faults = reads, _FAULTS_FOR_READS[reads]
     elif given.get("workload") is None:
         options["workload_options"] = settings
 
@@ -435,21 +489,21 @@ def workloads(seed: int, given: GivenOptions) -> SimulatedPlan:
 def _dense_plan(
     seed: int,
     faults: tuple[str, ...],
-    options: dict[str, Any],
+    explorer_options: dict[str, Any],
     given: GivenOptions,
     adjust: Callable[[PlanDraft], PlanDraft] = lambda draft: draft,
     *,
     election_ns: int = _ELECTION_NS,
     topologies: Sequence[NodeSettings] = _TOPOLOGIES,
 ) -> SimulatedPlan:
-    """Sample a run with ``faults`` and ``options``, unless the user has ``given`` others.
+    """Sample a run with ``faults`` and ``explorer_options``; what is ``given`` overrides them.
 
     The settings are made in four layers, of which each overrides those before it: the random draft
-    of ``sample_plan``, ``_densify``, ``adjust``, and at last ``options`` and ``given``.
+    of ``sample_plan``, ``_densify``, ``adjust``, and at last the options.
     """
     rng = derive_rng(seed, "ordered")
     nodes_needed = (NODES_MIN[kind] for kind in faults)
-    chosen = options | {"nodes": max(options.get("nodes", 3), *nodes_needed)}
+    chosen = explorer_options | {"nodes": max(explorer_options.get("nodes", 3), *nodes_needed)}
     if given.get("schedule") is None:
         size = given.get("nodes") or chosen["nodes"]
         chosen["faults"] = tuple(kind for kind in dict.fromkeys(faults) if NODES_MIN[kind] <= size)
@@ -457,7 +511,11 @@ def _dense_plan(
     # Half of the runs get "register" or "log", because only these delete keys and use the raw log.
     # ``None`` leaves the choice to ``sample_plan``.
     workload = rng.choice(("register", "register", "log", None, None, None))
-    if workload is not None and given.get("workload") is None and "workload" not in options:
+    if (
+        workload is not None
+        and given.get("workload") is None
+        and "workload" not in explorer_options
+    ):
         chosen["workload"] = workload
         if workload == "register":
             chosen["workload_options"] = {"deletes-percent": DELETES_PERCENT}
@@ -473,7 +531,7 @@ def _dense_plan(
 def _densify(
     rng: random.Random, election_ns: int, topology: NodeSettings, draft: PlanDraft
 ) -> PlanDraft:
-    """Make a run as eventful as its cost allows: heartbeats are half of all messages."""
+    """Make a run short and eventful: quick time-outs, many snapshots, small limits, noisy links."""
     node: NodeSettings = {
         "election_timeout_min_ns": election_ns,
         "election_timeout_max_ns": election_ns * rng.choice((3, 4)) // 2,
@@ -493,8 +551,8 @@ def _densify(
         node["snapshot_chunk_bytes"] = rng.choice((300, 1_000, 100_000))
     node |= _sample_small(rng, _SMALL_SETTINGS)
 
-    # In some runs the disk is so fast that small writes run in the event loop.
-    sync_ns = rng.choice((0, 0, 0, 0, Limits().quick_sync_max_ns))
+    # In one run of five, small writes may run in the event loop; 0 turns that off.
+    quick_sync_max_ns = rng.choice((0, 0, 0, 0, Limits().quick_sync_max_ns))
     noise = LinkNoise(
         loss=rng.choice((0.0, 0.02)),
         duplication=rng.choice((0.0, 0.05)),
@@ -523,7 +581,7 @@ def _densify(
         rare_event_probability=0.0,
         forwarding=rng.random() < 0.3,
         limits=Limits(
-            quick_sync_max_ns=sync_ns,
+            quick_sync_max_ns=quick_sync_max_ns,
             ballast_bytes=rng.choice((200, 2_000)),
             **_sample_small(rng, _SMALL_LIMITS),
         ),

@@ -36,7 +36,7 @@ from hearsay.workloads.generators.scripted import script_of
 from hearsay.workloads.options import with_settings
 
 _SKEW_MAX_NS: Final = 3 * SECOND
-"""A live run's clock skew is cut down to this, in either direction."""
+"""A live run's clock skew is cut down to this, in either direction; a guess."""
 
 
 def plan_from_live_run(run: RunDirectory, record: RunRecord) -> SimulatedPlan:

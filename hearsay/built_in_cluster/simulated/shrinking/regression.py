@@ -10,7 +10,7 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable, Iterator
 from itertools import islice, pairwise
 from pathlib import Path
-from typing import Any, Final, NoReturn
+from typing import Any, Final, NamedTuple, NoReturn
 
 import msgspec
 from msgspec import Struct
@@ -61,12 +61,21 @@ from hearsay.system_under_test.gossip_raft.simulation.cluster import ClusterOpti
 from hearsay.workloads.generators.scripted import ScriptedCall
 from hearsay.worlds.make_run import make_run
 
+# These four numbers are guesses.
 SEEDS_MIN: Final = 20
 SEEDS_MAX: Final = 200
 """A test replays its plan with ``SEEDS_MIN`` to this many seeds; a rarer failure needs more."""
 TRIALS_MAX: Final = 40
+"""The most seeds with which the rate of failure is measured."""
 FAILURES_WANTED: Final = 4
-"""To measure how often a plan fails, it gets ``TRIALS_MAX`` seeds, or until this many fail."""
+"""That measurement ends early after this many failures."""
+
+
+class LeaderHit(NamedTuple):
+    """The fault at position ``fault`` hit a node with this ``role``: "leader" or "new leader"."""
+
+    fault: int
+    role: str
 
 
 class Regression(Struct, frozen=True, kw_only=True):
@@ -77,8 +86,7 @@ class Regression(Struct, frozen=True, kw_only=True):
         story: A description of the calls and faults, for human readers only.
         seeds: The number of replays that it takes to be fairly sure that the bug is gone.
         election: The first election, to which the nodes and times of the steps are relative.
-        leader_hits: Pairs of a position in ``faults`` and what that fault hit in the saved run: a
-            "leader", or also a "new leader". It must hit the same in some replay.
+        leader_hits: The leaders that faults hit in the saved run.  Some replay must show each.
     """
 
     schema_version: int = SCHEMA_VERSION
@@ -88,7 +96,7 @@ class Regression(Struct, frozen=True, kw_only=True):
     story: tuple[str, ...]
     seeds: int = SEEDS_MIN
     election: Election | None = None
-    leader_hits: tuple[tuple[int, str], ...] = ()
+    leader_hits: tuple[LeaderHit, ...] = ()
     options: RunOptions = msgspec.field(name="config")
     world: ClusterOptions
     final_reads: bool
@@ -144,7 +152,7 @@ class Regression(Struct, frozen=True, kw_only=True):
                 nothing, a fault never finds its leader, or some kind of call never succeeds. The
                 message has the verdict on such a run, which is kept in ``store``.
         """
-        untested = 0
+        vacuous_replays = 0
         # Some replay must serve each of these functions, and show each of these hits.
         # A function is the name of a call, such as "read"; a hit is one of ``leader_hits``.
         unserved = _functions(step.call for step in self.calls if _must_succeed(step.call))
@@ -155,12 +163,16 @@ class Regression(Struct, frozen=True, kw_only=True):
             unserved -= _served(history)
             missed -= _leader_hits(simulated)
             if not self._has_tested(verdicts.get(self.checker), history):
-                untested += 1
+                vacuous_replays += 1
             if not all(map(_is_tolerable, verdicts.values())):
                 self._fail("did not pass", plan, store)
-            if 2 * untested > self.seeds:
+            if 2 * vacuous_replays > self.seeds:
                 self._fail("tested nothing with most seeds", plan, store)
 
+        self._assert_hits_leaders(missed, store)
+        self._assert_serves_without_faults(unserved, store)
+
+    def _assert_hits_leaders(self, missed: set[LeaderHit], store: Path) -> None:
         if missed:
             number, role = min(missed)
             problem = (
@@ -170,11 +182,16 @@ class Regression(Struct, frozen=True, kw_only=True):
             )
             self._fail(problem, without_bug(next(self.replays())), store)
 
+    def _assert_serves_without_faults(self, unserved: set[str], store: Path) -> None:
         if unserved:  # The faults may explain that, so the calls get a chance without them.
-            calm = without_bug(replace(self, faults=(), leader_hits=(), final_reads=True).plan)
-            calm = retime(calm, lambda time_ns: time_ns + ELECTION_MAX_NS)
-            if unserved := unserved - _served(simulate(calm).history()):
-                self._fail(f"has no successful {min(unserved)}, even without faults", calm, store)
+            fault_free = without_bug(
+                replace(self, faults=(), leader_hits=(), final_reads=True).plan
+            )
+            fault_free = retime(fault_free, lambda time_ns: time_ns + ELECTION_MAX_NS)
+            if unserved := unserved - _served(simulate(fault_free).history()):
+                self._fail(
+                    f"has no successful {min(unserved)}, even without faults", fault_free, store
+                )
 
     def _has_tested(self, verdict: Verdict | None, history: History) -> bool:
         """Return whether the check that once failed, whose ``verdict`` this is, had its chance."""
@@ -184,12 +201,11 @@ class Regression(Struct, frozen=True, kw_only=True):
             return False
         if not isinstance(verdict, Inconclusive):
             return True
-        # The right answer may be that nothing is stored. And without final reads, no call follows
-        # those that the last fault has hit.
-        is_expected = verdict.cause is Cause.NOTHING_TO_CHECK or (
-            verdict.cause is Cause.NOT_SERVING and not self.final_reads
-        )
-        return is_expected and bool(_served(history))
+        # With the fix, the only write may rightly be refused.
+        is_empty = verdict.cause is Cause.NOTHING_TO_CHECK
+        # Without final reads, no call follows those that the last fault has hit.
+        ends_under_fault = verdict.cause is Cause.NOT_SERVING and not self.final_reads
+        return (is_empty or ends_under_fault) and bool(_served(history))
 
     def _fail(self, problem: str, plan: SimulatedPlan, store: Path) -> NoReturn:
         run = make_run(RunStore(store), InMemory(), plan)
@@ -197,7 +213,8 @@ class Regression(Struct, frozen=True, kw_only=True):
 
 
 def _must_succeed(call: Call) -> bool:
-    # Shrinking may have dropped the acquisition of the lock that is released.
+    # Shrinking may have dropped the acquisition of the lock that is released.  And a call on
+    # ``ABORT_KEY`` is meant to be refused.
     return not any(type(step) is Release or key_of(step) == ABORT_KEY for step in steps_of(call))
 
 
@@ -209,14 +226,16 @@ def _served(history: History) -> set[str]:
     return _functions(op.call for op in history.ops if isinstance(op.outcome, Ok))
 
 
-def _leader_hits(simulated: SimulationResult) -> set[tuple[int, str]]:
+def _leader_hits(simulated: SimulationResult) -> set[LeaderHit]:
     """Return the ``Regression.leader_hits`` of all faults in this run."""
     began = (event for event in simulated.events if isinstance(event, FaultBegan))
-    hits = [event for event in began if event.leader in event.nodes]
-    on_new_leader = (hit for last, hit in pairwise(hits) if hit.leader != last.leader)
+    on_leader = [event for event in began if event.leader in event.nodes]
+    on_new_leader = (
+        event for previous, event in pairwise(on_leader) if event.leader != previous.leader
+    )
     return {
-        *((hit.fault, "leader") for hit in hits),
-        *((hit.fault, "new leader") for hit in on_new_leader),
+        *(LeaderHit(event.fault, "leader") for event in on_leader),
+        *(LeaderHit(event.fault, "new leader") for event in on_new_leader),
     }
 
 
@@ -236,7 +255,7 @@ def regression_of(plan: SimulatedPlan, failure: Signature) -> Regression:
         number
         for number, step in enumerate(faults_of(plan))
         # A fix may remove the event that a fault waits for.
-        if step.when is None and Leader() in astuple(step.fault)
+        if step.when is None and any(field == Leader() for field in astuple(step.fault))
     }
     simulated = simulate(plan)
     return Regression(
@@ -245,7 +264,7 @@ def regression_of(plan: SimulatedPlan, failure: Signature) -> Regression:
         symptom=failure.symptom,
         story=describe_steps(plan, simulated.history()),
         election=first_election(plan),
-        leader_hits=tuple(sorted(hit for hit in _leader_hits(simulated) if hit[0] in aimed)),
+        leader_hits=tuple(sorted(hit for hit in _leader_hits(simulated) if hit.fault in aimed)),
         options=plan.options,
         world=plan.simulation,
         final_reads=script.final_reads,
@@ -262,7 +281,8 @@ def lasting_regression(shrinker: Shrinker, is_out_of_time: Callable[[], bool]) -
     plan does better in time, the smallest gets ``SEEDS_MAX`` seeds.
     """
     failure, steps_min = shrinker.failure, 0
-    for plan in (shrinker.best, *reversed(shrinker.trail)):
+    smallest_first = (shrinker.best, *reversed(shrinker.trail))
+    for plan in smallest_first:
         if count_steps(plan) >= steps_min:
             regression = regression_of(plan, failure)
             if (seeds := _seeds_needed(regression, is_out_of_time)) < SEEDS_MAX:
@@ -281,7 +301,7 @@ def _seeds_needed(regression: Regression, is_out_of_time: Callable[[], bool]) ->
     for plan in islice(variations(regression.plan, regression.election), 1, 1 + TRIALS_MAX):
         if sum(outcomes) == FAILURES_WANTED or is_out_of_time():
             break
-        # Any violation fails the test, and an audit often sees the wrong step without the harm.
+        # Count any violation, as ``assert_fixed`` does: often only an audit fails.
         outcomes.append(isinstance(simulate(plan).verdict(Budget()), Invalid))
     counts = TrialCounts(failures=sum(outcomes), passes=outcomes.count(False))
     # Twice as many, because so few trials give only a rough rate, which a change may lower, too.
@@ -330,10 +350,10 @@ def pytest_file(regression: Regression, json_name: str, failure: Iterable[str] =
         "",
         str(regression.failure),
     )
-    # They may quote what a node has logged.
+    # The lines may quote what a node has logged, so escape them for a docstring.
     text = "\n".join(repr(line)[1:-1].replace('"', "'") for line in lines).lstrip()
     name = regression.options.bug or f"seed_{regression.options.seed}"
-    expected = "" if regression.options.bug is None else "    assert REGRESSION.fails()\n"
+    assert_bug_shows = "" if regression.options.bug is None else "    assert REGRESSION.fails()\n"
     return f'''"""Written by ``hearsay shrink``.
 
 {text}
@@ -350,7 +370,7 @@ REGRESSION = read_regression(Path(__file__).with_name("{json_name}"))
 
 @pytest.mark.hearsay
 def test_{name.replace("-", "_")}(tmp_path: Path) -> None:
-{expected}    REGRESSION.assert_fixed(tmp_path)
+{assert_bug_shows}    REGRESSION.assert_fixed(tmp_path)
 '''
 
 

@@ -10,6 +10,8 @@ some candidates are also tried with a few other seeds.
 The search first replaces the workload by a *script*, a fixed list of calls, from which it can drop
 some.  The *headline* of a run is its most important anomaly.  An *audit* is the simulator's check
 of a single step of a node; a run that is shrunk for one is cut off as soon as the audit fails.
+
+The limits of the search are guesses.
 """
 
 from __future__ import annotations
@@ -89,19 +91,20 @@ class _Outline(NamedTuple):
     Attributes:
         signature, severity: Those of the headline.
         rule: The name of the invariant behind the headline, if that is one of Raft's properties or
-            is shown with two logs.  Otherwise it is "", and a smaller run may break any rule.
+            is shown with two logs.  With ``None``, a smaller run may break any rule.
         has_cause: True if the wrong step of a node is known.
     """
 
     signature: Signature
     severity: Severity
-    rule: str
+    rule: str | None
     has_cause: bool
 
     def is_kept_in(self, other: _Outline) -> bool:
         is_same = (self.signature, self.severity) == (other.signature, other.severity)
         keeps_cause = other.has_cause or not self.has_cause
-        return is_same and self.rule in ("", other.rule) and keeps_cause
+        keeps_rule = self.rule is None or self.rule == other.rule
+        return is_same and keeps_rule and keeps_cause
 
 
 def _outline(verdicts: Mapping[str, Verdict], ignored: Collection[Signature]) -> _Outline | None:
@@ -113,8 +116,13 @@ def _outline(verdicts: Mapping[str, Verdict], ignored: Collection[Signature]) ->
         return None
     failure = failure_of(Invalid(tuple(sorted(chain(*found.values()), key=by_importance))))
     broken = failure.rule_breaker  # The broken invariant, or else the headline.
-    rule = broken.kind if broken.logs or broken.severity is Severity.RAFT_PROPERTY else ""
-    return _Outline(next(iter(found)), failure.headline.severity, rule, failure.step is not None)
+    rule = broken.kind if broken.logs or broken.severity is Severity.RAFT_PROPERTY else None
+    return _Outline(
+        signature=next(iter(found)),
+        severity=failure.headline.severity,
+        rule=rule,
+        has_cause=failure.step is not None,
+    )
 
 
 class BudgetExhausted(Exception):
@@ -151,9 +159,10 @@ class Shrinker:
         self.best = plan
         self.trail: list[SimulatedPlan] = []
         # Failures that rank above the requested one are ignored, so that it becomes the headline.
-        self._ignored = tuple(
-            takewhile(lambda found: signature not in ("", str(found)), by_signature(verdicts))
-        )
+        self._ignored: tuple[Signature, ...] = ()
+        if signature:
+            ranked = by_signature(verdicts)
+            self._ignored = tuple(takewhile(lambda found: str(found) != signature, ranked))
         outline = _outline(verdicts, self._ignored)
         assert outline is not None, "the plan must show the failure"
         self._wanted = outline
@@ -168,7 +177,7 @@ class Shrinker:
 
     # --- trials ------------------------------------------------------------------------
 
-    def fails(self, plan: SimulatedPlan) -> bool:
+    def adopt_if_fails(self, plan: SimulatedPlan) -> bool:
         """Return whether ``plan`` shows the failure; if so, it becomes ``best``."""
         key = _cache_key(plan)
         if key not in self._cache:
@@ -178,16 +187,16 @@ class Shrinker:
             self.trail.append(plan)
         return self._cache[key]
 
-    def fails_with_some_seed(self, plan: SimulatedPlan) -> bool:
+    def adopt_with_some_seed(self, plan: SimulatedPlan) -> bool:
         """Return whether ``plan`` fails with its own seed, or with one of a few others."""
         seeds = (plan.options.seed, *range(EXTRA_SEEDS))
-        return any(self.fails(simpler.with_seed(plan, seed)) for seed in seeds)
+        return any(self.adopt_if_fails(simpler.with_seed(plan, seed)) for seed in seeds)
 
     def _reproduces(self, plan: SimulatedPlan) -> bool:
         if not simpler.has_valid_settings(plan):
             return False
         try:
-            reproduced = self._is_reproduced_in(self._run(plan))
+            reproduced = self._is_reproduced_in(self._run_trial(plan))
         except BudgetExhausted:
             raise
         except Exception:  # noqa: BLE001  A crash is not the failure being shrunk.
@@ -209,16 +218,16 @@ class Shrinker:
     def _fails_on_correct_nodes(self, plan: SimulatedPlan) -> bool:
         return isinstance(simulate(plan, CORRECT).verdict(self._make_budget()), Invalid)
 
-    def _run(self, plan: SimulatedPlan) -> SimulationResult:
+    def _run_trial(self, plan: SimulatedPlan) -> SimulationResult:
         # A plan without a script cannot be stored, so the budget applies only once there is one.
         if self.best.script is not None and not self._should_continue(self):
             raise BudgetExhausted
-        simulated = self._simulate(plan)
+        simulated = self._simulate_and_move_cutoff(plan)
         self.runs += 1
         self._on_run(self)
         return simulated
 
-    def _simulate(self, plan: SimulatedPlan) -> SimulationResult:
+    def _simulate_and_move_cutoff(self, plan: SimulatedPlan) -> SimulationResult:
         """Simulate ``plan``.  If it fails the wanted audit, later trials end soon after that."""
         if self.failure.checker != AUDITS:
             return simulate(plan)
@@ -248,9 +257,8 @@ class Shrinker:
 
     def _reduce(self) -> None:
         """Repeat all passes until a round of them drops no step."""
-        steps = count_steps(self.best) + 1
-        while count_steps(self.best) < steps:
-            steps = count_steps(self.best)
+        while True:
+            steps_before = count_steps(self.best)
             for phase, run_pass in (
                 ("replacing events by times", self._drop_triggers),
                 ("ending early", self._end_early),
@@ -270,11 +278,12 @@ class Shrinker:
             ):
                 self.phase = phase
                 run_pass()
+            if count_steps(self.best) >= steps_before:
+                return
 
     def _record_script(self) -> None:
         """Replace the workload of ``best`` by a script: a fixed list of the clients' calls."""
-        # Here and in all passes below, ``fails`` makes the progress: it assigns to ``best``.
-        if self.best.script is None and not any(map(self.fails, self._scripts())):
+        if self.best.script is None and not any(map(self.adopt_if_fails, self._scripts())):
             raise BadInput(
                 "the run cannot be shrunk: it no longer fails when its recorded calls are replayed"
             )
@@ -286,16 +295,19 @@ class Shrinker:
         if not simpler.script_of(self.best).final_reads:
             return False
         listed = (plan for plan in self._scripts() if not simpler.script_of(plan).final_reads)
-        return any(map(self.fails, listed))
+        return any(map(self.adopt_if_fails, listed))
 
     def _scripts(self) -> Iterator[SimulatedPlan]:
         """Yield the variants of ``best`` that list the calls which its clients made."""
-        simulated, concurrency = self._simulate(self.best), self.best.options.concurrency
+        simulated, concurrency = (
+            self._simulate_and_move_cutoff(self.best),
+            self.best.options.concurrency,
+        )
         violation = simulated.audits.violation if self.failure.checker == AUDITS else None
         for plan in simpler.scripted_variants(self.best, script_of(simulated.events, concurrency)):
             # Whatever the budget, nothing that comes after a failed audit needs to stay.
             if violation is not None and violation.at_ns < simpler.end_time_ns(plan):
-                yield simpler.end_at(plan, violation.at_ns // MS * MS + MS)
+                yield simpler.end_at(plan, _round_down(violation.at_ns, MS) + MS)
             yield plan
 
     def _end_early(self) -> None:
@@ -303,46 +315,50 @@ class Shrinker:
             times = simpler.event_times_ns(plan)
             last = times[-1]
             for share in (1, 2, 4, 6, 7):  # In eighths of the run.
-                yield simpler.end_at(plan, max(MS, last * share // 8 // MS * MS))
+                yield simpler.end_at(plan, max(MS, _round_down(last * share // 8, MS)))
             if 1 < len(times) <= FEW_STEPS:
                 yield simpler.end_at(plan, max(MS, times[-2]))
 
-        end_ns = simpler.end_time_ns(self.best) // 2 // MS * MS
-        while end_ns > HALVING_MIN_NS and self.fails_with_some_seed(
+        self._halve_duration()
+        shrink_greedily(self.best, earlier, self._adopt_if_different)
+
+    def _halve_duration(self) -> None:
+        end_ns = _round_down(simpler.end_time_ns(self.best) // 2, MS)
+        while end_ns > HALVING_MIN_NS and self.adopt_with_some_seed(
             simpler.end_at(self.best, end_ns)
         ):
-            end_ns = end_ns // 2 // MS * MS
-        shrink_greedily(self.best, earlier, self._differs_and_fails)
+            end_ns = _round_down(end_ns // 2, MS)
 
     def _reduce_randomness(self) -> None:
-        steady = next(simpler.less_random_variants(self.best), None)
-        if steady is None or self.fails_with_some_seed(steady):
+        # The first variant makes several changes at once.
+        least_random = next(simpler.less_random_variants(self.best), None)
+        if least_random is None or self.adopt_with_some_seed(least_random):
             return
         # Some failures need a fault right after a call, and calls are faster without random delays.
         # So try shifting the faults.
-        if count_steps(steady) <= FEW_STEPS and simpler.faults_of(steady):
+        if count_steps(least_random) <= FEW_STEPS and simpler.faults_of(least_random):
             for shift_ms in FAULT_SHIFTS_MS:
-                if self.fails(simpler.shift_faults(steady, shift_ms * MS)):
+                if self.adopt_if_fails(simpler.shift_faults(least_random, shift_ms * MS)):
                     return
-        shrink_greedily(self.best, simpler.less_random_variants, self._differs_and_fails)
+        shrink_greedily(self.best, simpler.less_random_variants, self._adopt_if_different)
 
     def _drop_nodes(self) -> None:
         # The built-in cluster declares only odd sizes.
         for nodes in range(NODES_MIN, self.best.options.nodes, 2):
-            if self.fails_with_some_seed(simpler.with_nodes(self.best, nodes)):
+            if self.adopt_with_some_seed(simpler.with_nodes(self.best, nodes)):
                 return
 
     def _drop_triggers(self) -> None:
         faults = simpler.faults_of(self.best)
         if any(step.when is not None for step in faults):
-            events = self._run(self.best).events
+            events = self._run_trial(self.best).events
             began = {event.fault: event for event in events if isinstance(event, FaultBegan)}
-            self.fails(simpler.with_faults(self.best, without_triggers(faults, began)))
+            self.adopt_if_fails(simpler.with_faults(self.best, without_triggers(faults, began)))
 
     def _aim_faults(self) -> None:
         """Leave no target to chance. A role is better than a name, since it suits every seed."""
         injections = [
-            event for event in self._run(self.best).events if isinstance(event, FaultBegan)
+            event for event in self._run_trial(self.best).events if isinstance(event, FaultBegan)
         ]
         # The last one comes first, because aiming a fault changes the random targets after it.
         for began in reversed(injections):
@@ -351,7 +367,7 @@ class Shrinker:
                 faults = list(pin_targets(faults, {began.fault: began}))
             if began.nodes == (began.leader,):
                 faults[began.fault] = target_leader(faults[began.fault])
-            self._differs_and_fails(simpler.with_faults(self.best, faults))
+            self._adopt_if_different(simpler.with_faults(self.best, faults))
 
     def _drop_faults(self) -> None:
         self._ddmin(simpler.faults_of, simpler.with_faults)
@@ -362,14 +378,16 @@ class Shrinker:
             if (kill := as_kill(step.fault)) is not None:
                 faults = list(simpler.faults_of(self.best))
                 faults[index] = replace(step, fault=kill)
-                self.fails_with_some_seed(simpler.with_faults(self.best, faults))
+                self.adopt_with_some_seed(simpler.with_faults(self.best, faults))
 
     def _drop_calls(self) -> None:
         self._ddmin(simpler.calls_of, simpler.with_calls)
 
     def _drop_settings(self) -> None:
         self._ddmin(lambda plan: tuple(plan.simulation.node.items()), simpler.with_settings)
-        self._ddmin(lambda plan: tuple(plan.options.workload_options.items()), simpler.with_options)
+        self._ddmin(
+            lambda plan: tuple(plan.options.workload_options.items()), simpler.with_workload_options
+        )
 
     def _ddmin(
         self,
@@ -385,7 +403,7 @@ class Shrinker:
             # A candidate that drops at least half of the items is worth trying with other seeds.
             drops_half = 2 * len(chosen) <= len(items(self.best))
             plan = with_items(self.best, chosen)
-            return self.fails_with_some_seed(plan) if drops_half else self.fails(plan)
+            return self.adopt_with_some_seed(plan) if drops_half else self.adopt_if_fails(plan)
 
         ddmin(items(self.best), fails)
 
@@ -393,7 +411,7 @@ class Shrinker:
         if not simpler.calls_of(self.best) and self.best.options.concurrency == 1:
             return
         for plan in simpler.fewer_workers(self.best):
-            if self.fails(plan):  # It is now ``self.best``.
+            if self.adopt_if_fails(plan):
                 return
 
     def _drop_steps(self) -> None:
@@ -407,7 +425,7 @@ class Shrinker:
             for index in reversed(range(len(calls))):
                 yield simpler.with_calls(plan, calls[:index] + calls[index + 1 :])
 
-        self._shrink_greedily(shorter, self.fails_with_some_seed)
+        self._adopt_until_stuck(shorter, self.adopt_with_some_seed)
 
     def _try_small_subsets(self) -> None:
         """Try every plan that keeps just one step (a call or a fault), then every pair, and so on.
@@ -423,7 +441,7 @@ class Shrinker:
             for chosen in combinations(steps, size):
                 plan = simpler.with_calls(self.best, [step for step in chosen if step in calls])
                 plan = simpler.with_faults(plan, [step for step in chosen if step in faults])
-                if self.fails_with_some_seed(plan):
+                if self.adopt_with_some_seed(plan):
                     return
 
     def _simplify_faults(self) -> None:
@@ -436,7 +454,7 @@ class Shrinker:
                         plan, (*faults[:index], changed, *faults[index + 1 :])
                     )
 
-        self._shrink_greedily(variants, self.fails)
+        self._adopt_until_stuck(variants, self.adopt_if_fails)
 
     def _simplify_calls(self) -> None:
         def variants(plan: SimulatedPlan) -> Iterator[SimulatedPlan]:
@@ -446,51 +464,50 @@ class Shrinker:
                     changed = dataclasses.replace(scripted, call=call)
                     yield simpler.with_calls(plan, (*calls[:index], changed, *calls[index + 1 :]))
 
-        self._shrink_greedily(variants, self.fails)
-        self.fails(simpler.normalize_names(self.best))
+        self._adopt_until_stuck(variants, self.adopt_if_fails)
+        self.adopt_if_fails(simpler.normalize_names(self.best))
 
     def _shorten_gaps(self) -> None:
         index = 0
         while index < len(times := simpler.event_times_ns(self.best)):
             gap_ns = times[index] - (times[index - 1] if index else 0)
             # The first step waits for an election, which may come earlier with another seed.
-            fails = self.fails if index else self.fails_with_some_seed
-            # These are 1/4, 1/2 and 3/4 of the gap, rounded down to 10 ms.
-            parts = (gap_ns * eighths // 8 // (10 * MS) * 10 * MS for eighths in (2, 4, 6))
+            adopt = self.adopt_if_fails if index > 0 else self.adopt_with_some_seed
+            parts = (_round_down(gap_ns * quarters // 4, 10 * MS) for quarters in (1, 2, 3))
             for shorter in (10 * MS, 100 * MS, 1000 * MS, *parts):
-                if 0 < shorter < gap_ns and fails(simpler.shorten_gap(self.best, index, shorter)):
+                if 0 < shorter < gap_ns and adopt(simpler.shorten_gap(self.best, index, shorter)):
                     break
             index += 1
 
     def _round_times(self) -> None:
         """Round the times of calls and faults, wherever the run still fails afterwards."""
         for unit_ns in (1000 * MS, 100 * MS, 10 * MS):
-            if self.fails(simpler.round_times(self.best, unit_ns)):
+            if self.adopt_if_fails(simpler.round_times(self.best, unit_ns)):
                 return
 
         # They cannot all be rounded at once, so try one after the other.
         index = 0
         while index < len(simpler.event_times_ns(self.best)):
             for unit_ns in (1000 * MS, 100 * MS, 10 * MS, MS):
-                if self._differs_and_fails(simpler.postpone(self.best, index, unit_ns)):
+                if self._adopt_if_different(simpler.postpone(self.best, index, unit_ns)):
                     break
             index += 1
 
-    def _shrink_greedily(
+    def _adopt_until_stuck(
         self,
         variants: Callable[[SimulatedPlan], Iterator[SimulatedPlan]],
-        fails: Callable[[SimulatedPlan], bool],
+        adopt: Callable[[SimulatedPlan], bool],
     ) -> None:
         """Replace ``self.best`` by its first variant that fails, and repeat until none fails.
 
-        The callback ``fails`` updates ``self.best`` itself, possibly with another seed than the
+        The callback ``adopt`` updates ``self.best`` itself, possibly with another seed than the
         variant had. Each round therefore starts from ``self.best``, not from the variant.
         """
-        while any(fails(plan) for plan in variants(self.best)):
+        while any(adopt(plan) for plan in variants(self.best)):
             pass
 
-    def _differs_and_fails(self, plan: SimulatedPlan) -> bool:
-        return _cache_key(plan) != _cache_key(self.best) and self.fails(plan)
+    def _adopt_if_different(self, plan: SimulatedPlan) -> bool:
+        return _cache_key(plan) != _cache_key(self.best) and self.adopt_if_fails(plan)
 
 
 def count_steps(plan: SimulatedPlan) -> int:
@@ -516,6 +533,10 @@ def describe_steps(plan: SimulatedPlan, history: History) -> tuple[str, ...]:
             lines.append((call.at_ns, f"process {op.process}: {describe_call(call.call)}"))
     lines.sort(key=lambda line: line[0])
     return tuple(f"{_seconds(time_ns)} s  {what}" for time_ns, what in lines)
+
+
+def _round_down(time_ns: int, unit_ns: int) -> int:
+    return time_ns // unit_ns * unit_ns
 
 
 def _describe_duration(duration_ns: int) -> str:

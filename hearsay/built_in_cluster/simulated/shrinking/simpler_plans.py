@@ -11,7 +11,6 @@ from collections.abc import Callable, Iterable, Iterator, Mapping
 from itertools import count
 from typing import Any, Final
 
-from msgspec import structs
 from msgspec.structs import asdict, replace
 
 from hearsay.base import names
@@ -38,7 +37,10 @@ from hearsay.workloads.generators.scripted import ScriptedCall
 from hearsay.workloads.options import Setting
 
 SHORT_SETTLE_NS: Final = 10 * SECOND
-"""A short time limit for settling, which suffices for small runs; tried before the plan's own."""
+"""A short time limit for settling, which suffices for small runs; tried before the plan's own.
+
+The value is a guess.
+"""
 
 VALUE_FIELDS: Final = ("value", "expected", "replacement", "element")
 """The fields of calls that hold stored values."""
@@ -77,14 +79,17 @@ def scripted_variants(
     """
     end_ns = end_time_ns(plan)
     main = tuple(call for call in calls if call.at_ns < end_ns)
-    last = max((call.at_ns for call in calls), default=0)
-    for settle_max in (SHORT_SETTLE_NS, plan.simulation.settle_max_ns):
-        for chosen, final_reads in ((main, False), (calls, False), (main, True)):
-            script = Script(calls=chosen, final_reads=final_reads, settle_max_ns=settle_max)
-            # ``calls`` includes the final reads, so the main phase must last until they are made.
-            longer = max(end_ns, last + MS) if chosen is calls else end_ns
-            options = replace(plan.options, time_s=longer / 1e9)
-            yield dataclasses.replace(plan, options=options, script=script)
+    last_call_ns = max((call.at_ns for call in calls), default=0)
+
+    def variant(script: Script, until_ns: int) -> SimulatedPlan:
+        return dataclasses.replace(_with_run_options(plan, time_s=until_ns / 1e9), script=script)
+
+    for settle_ns in (SHORT_SETTLE_NS, plan.simulation.settle_max_ns):
+        yield variant(Script(calls=main, final_reads=False, settle_max_ns=settle_ns), end_ns)
+        # ``calls`` includes the final reads, so the main phase must last until they are made.
+        recorded = Script(calls=calls, final_reads=False, settle_max_ns=settle_ns)
+        yield variant(recorded, max(end_ns, last_call_ns + MS))
+        yield variant(Script(calls=main, final_reads=True, settle_max_ns=settle_ns), end_ns)
 
 
 def with_calls(plan: SimulatedPlan, calls: Iterable[ScriptedCall]) -> SimulatedPlan:
@@ -106,11 +111,15 @@ def with_faults(plan: SimulatedPlan, faults: Iterable[TimedFault]) -> SimulatedP
 
 def with_seed(plan: SimulatedPlan, seed: int) -> SimulatedPlan:
     """Return the plan with every random choice sampled from ``seed``, and so without branches."""
-    return dataclasses.replace(plan, options=replace(plan.options, seed=seed, branches={}))
+    return _with_run_options(plan, seed=seed, branches={})
 
 
 def without_bug(plan: SimulatedPlan) -> SimulatedPlan:
-    return dataclasses.replace(plan, options=replace(plan.options, bug=None))
+    return _with_run_options(plan, bug=None)
+
+
+def _with_run_options(plan: SimulatedPlan, **changes: Any) -> SimulatedPlan:
+    return dataclasses.replace(plan, options=replace(plan.options, **changes))
 
 
 def _with_simulation(plan: SimulatedPlan, **changes: Any) -> SimulatedPlan:
@@ -133,9 +142,11 @@ def with_settings(
     return _with_simulation(plan, node=dict(settings))
 
 
-def with_options(plan: SimulatedPlan, options: Iterable[tuple[str, Setting]]) -> SimulatedPlan:
+def with_workload_options(
+    plan: SimulatedPlan, options: Iterable[tuple[str, Setting]]
+) -> SimulatedPlan:
     """Return the plan with these options of the workload; all others have their defaults."""
-    return dataclasses.replace(plan, options=replace(plan.options, workload_options=dict(options)))
+    return _with_run_options(plan, workload_options=dict(options))
 
 
 # --- time ----------------------------------------------------------------------------------
@@ -184,8 +195,9 @@ def round_times(plan: SimulatedPlan, unit_ns: int) -> SimulatedPlan:
 def shift_faults(plan: SimulatedPlan, shift_ns: int) -> SimulatedPlan:
     """Move all faults ``shift_ns`` nanoseconds later (earlier if negative); calls stay in place."""
     faults = faults_of(plan)
-    by = max(shift_ns, -faults[0].at_ns) if faults else 0
-    return with_faults(plan, (replace(step, at_ns=Nanos(step.at_ns + by)) for step in faults))
+    if faults:
+        shift_ns = max(shift_ns, -faults[0].at_ns)  # No fault may begin before time 0.
+    return with_faults(plan, (replace(step, at_ns=Nanos(step.at_ns + shift_ns)) for step in faults))
 
 
 def postpone(plan: SimulatedPlan, index: int, unit_ns: int) -> SimulatedPlan:
@@ -194,7 +206,7 @@ def postpone(plan: SimulatedPlan, index: int, unit_ns: int) -> SimulatedPlan:
     That time is ``event_times_ns(plan)[index]``. Everything after it is delayed by the same amount.
     """
     old_ns = event_times_ns(plan)[index]
-    delay_ns = -old_ns % unit_ns
+    delay_ns = -old_ns % unit_ns  # The distance to the next multiple.
     return retime(plan, lambda time: time + delay_ns if time >= old_ns else time)
 
 
@@ -232,7 +244,7 @@ def rotate_nodes(plan: SimulatedPlan, offset: int) -> SimulatedPlan:
 
     calls = [dataclasses.replace(call, worker=rotated(call.worker)) for call in calls_of(plan)]
     concurrency = max([plan.options.concurrency, *(call.worker + 1 for call in calls)])
-    wider = dataclasses.replace(plan, options=replace(plan.options, concurrency=concurrency))
+    wider = _with_run_options(plan, concurrency=concurrency)
     return _renumber_targets(with_calls(wider, calls), rotated)
 
 
@@ -271,14 +283,14 @@ def fewer_workers(plan: SimulatedPlan) -> Iterator[SimulatedPlan]:
         calls = (dataclasses.replace(call, worker=numbers[call.worker]) for call in calls_of(plan))
         options = replace(plan.options, concurrency=max(numbers.values(), default=0) + 1)
         fewer = dataclasses.replace(with_calls(plan, calls), options=options)
-        if options.concurrency < plan.options.concurrency or fewer != plan:
+        if fewer != plan:
             yield fewer
 
 
 def normalize_names(plan: SimulatedPlan) -> SimulatedPlan:
     """Rename keys to k0, k1 ... and integer values to 1, 2 ... in the order of their first use."""
     if script_of(plan).final_reads:
-        return plan  # They would keep the workload's names, and seem to read what nobody wrote.
+        return plan  # Generated final reads would still use the old keys.
     keys: dict[str, str] = {}
     values: dict[int, int] = {}
 
@@ -324,11 +336,11 @@ def less_random_variants(plan: SimulatedPlan) -> Iterator[SimulatedPlan]:
 
     changes: tuple[Mapping[str, Any], ...] = (
         {"network": CONSTANT_NETWORK},
-        {"network": structs.replace(simulation.network, link_noise=CONSTANT_NETWORK.link_noise)},
-        {"network": structs.replace(simulation.network, jitter=0.0)},
+        {"network": replace(simulation.network, link_noise=CONSTANT_NETWORK.link_noise)},
+        {"network": replace(simulation.network, jitter=0.0)},
         {"disk": _constant_disk(simulation)},
         {"clock": ClockOptions()},
-        {"network": structs.replace(simulation.network, echo_max_ns=0)},
+        {"network": replace(simulation.network, echo_max_ns=0)},
         {"rare": 0.0},
         {"churn": None},
         {"forwarding": False},
@@ -344,9 +356,7 @@ def less_random_variants(plan: SimulatedPlan) -> Iterator[SimulatedPlan]:
 
     candidates = [combined]
     candidates += [_with_simulation(plan, **change) for change in changes]
-    candidates += [
-        dataclasses.replace(plan, options=replace(options, **change)) for change in settings
-    ]
+    candidates += [_with_run_options(plan, **change) for change in settings]
     yield from (candidate for candidate in candidates if candidate != plan)
 
 

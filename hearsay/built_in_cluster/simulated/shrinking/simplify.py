@@ -41,7 +41,7 @@ from hearsay.worlds.world import ShrinkOptions, Shrunk, Simulator
 DEFAULT_BUDGET_S: Final = 120.0
 """The default budget, in CPU seconds."""
 MEASURING_SHARE: Final = 0.25
-"""The share of the budget that is kept for measuring how often the smallest plan fails."""
+"""The share of the budget that is kept for measuring how often the smallest plan fails; a guess."""
 
 
 def simplify_simulated(

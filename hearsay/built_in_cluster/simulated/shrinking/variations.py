@@ -34,13 +34,16 @@ from hearsay.built_in_cluster.simulated.shrinking.simpler_plans import (
 from hearsay.system_under_test.gossip_raft.simulation.cluster import SimulatedCluster
 
 ELECTION_MAX_NS: Final = 5 * SECOND
-"""The time within which a cluster that is left alone is expected to elect its first leader."""
+"""The time within which a cluster that is left alone is expected to elect its first leader.
+
+The value is a guess.
+"""
 
 STRETCHES: Final = (0.5, 1.0, 1.0, 1.0, 1.5, 2.0, 4.0)
 """The factors for the time between two steps.
 
 Shrinking has left each wait barely long enough for today's time-outs, so more of them grow than
-shrink. Many stay, because two steps may have to race.
+shrink. Many stay, because two steps may have to race.  The values are guesses.
 """
 
 
