@@ -69,12 +69,15 @@ from hearsay.store.store import CAMPAIGNS, RunDirectory, RunStore, make_unique_d
 from hearsay.worlds.live.shrink import default_jobs
 from hearsay.worlds.world_choice import shrinks_in_simulator
 
+# These numbers are guesses.
 TRIALS_MIN: Final = 10
 """A live run is shrunk only if there is time for this many trials; else the search goes on."""
 OVERRUN_FACTOR: Final = 1.05
 """At this multiple of the time limit, shrinking and repeating failed runs is given up."""
 SHRINK_MARGIN_S: Final = 2.0
 """Shrinking ends this long before the time limit, since its result must still be stored."""
+_SHRINK_USEFUL_MIN_S: Final = 5.0
+"""Shrinking begins only if at least this much time is left."""
 KNOWN_RUNS_KEPT_MAX: Final = 3
 """Only this many runs with the same known failures stay in the store; there may be hundreds."""
 _FAILURES_SAMPLED_MAX: Final = 100
@@ -211,14 +214,14 @@ class Coordinator:
         self._startup = StartupTracker(self.tasks, self.results)
         self._shares = TimeShares(record.spec.matrix)
         self._lines = LineTracker(record.changes)
-        self._waiting = self._runnable_tasks()
+        self._admitted = self._admit_tasks()
 
         self._overheads_s: list[float] = []
         """The seconds that each random run took beyond what was expected."""
         self._slowest_s = [0.0] * len(record.spec.matrix)
         """The duration in seconds of the slowest run of each matrix so far."""
         self._sizes: dict[int, dict[str, float]] = {}
-        """The ``TaskResult.sizes`` of the runs that are under way."""
+        """The *sizes* (rate, length and failover time) of the runs that are under way."""
         self._rates = RateLimits()
         self._impacts: dict[str, Impact] = defaultdict(Impact)
         """What the faults of the live runs have done so far, by ``Task.configuration``."""
@@ -258,13 +261,15 @@ class Coordinator:
             self._run_phase("self-test", self._canary_jobs())
             self._run_tasks()
             while items := self._triage_jobs(self.groups()):
-                self._run_phase("shrinking and replaying", self._within_budget(items), len(items))
+                # Whether a job still fits is checked again when a worker is free for it.
+                self._run_phase("shrinking and replaying", self._admit_jobs(items), len(items))
                 self._run_tasks()  # Time may be left.
         except KeyboardInterrupt:
             return EndReason.INTERRUPTED
         except _FailedFast:
             return EndReason.ENOUGH_FAILURES
         except _OutOfTime:
+            # Extra runs that were never begun do not count as pending.
             pending = pending_tasks(planned_tasks(self.tasks, self.results), self.results)
             return EndReason.BUDGET_SPENT if pending else self._end_reason
         return self._end_reason
@@ -288,15 +293,15 @@ class Coordinator:
             raise _OutOfTime
 
     def _run_tasks(self) -> None:
-        self._waiting = self._runnable_tasks()
+        self._admitted = self._admit_tasks()
         total = sum(not task.is_startup_check for task in pending_tasks(self.tasks, self.results))
         self._run_phase("running", _PollingIterator(self._next_job), total)
 
     def _next_job(self) -> Job | None:
         if self._is_search_over:
             # Exactly one shrink follows such a violation; the set is empty until it has begun.
-            return None if self._urgent_signatures else self._first_shrink()
-        task = self._next_startup_check() or next(self._waiting, None)
+            return None if self._urgent_signatures else self._fail_fast_shrink()
+        task = self._next_startup_check() or next(self._admitted, None)
         if task is None:
             return self._urgent_shrink()
 
@@ -332,7 +337,8 @@ class Coordinator:
     def _record_run(self, result: TaskResult) -> None:
         sizes = self._sizes.pop(result.task, {})
         result = msgspec.structs.replace(result, at=round(self.elapsed_s, 1), sizes=sizes)
-        if self._is_redundant_known(result):  # ``delete_orphan_runs`` deletes it.
+        if self._is_redundant_known(result):
+            # Forget the run's path, so that ``delete_orphan_runs`` deletes it.
             result = msgspec.structs.replace(result, run="")
         if not self.results.add(result):
             return  # The job was performed twice, and only its first result counts.
@@ -361,7 +367,7 @@ class Coordinator:
         if task.is_startup_check and self.is_unable_to_start:
             raise CannotRun(result)
         if task.is_startup_check:
-            self._waiting = self._runnable_tasks()  # Those that had to wait for it come first.
+            self._admitted = self._admit_tasks()  # Those that had to wait for it come first.
 
     def _is_redundant_known(self, new: TaskResult) -> bool:
         """Return whether ``new`` shows only known failures, of which enough runs are kept."""
@@ -390,13 +396,13 @@ class Coordinator:
             return []
         return [CanaryJob(bug=self.spec.canary)]
 
-    def _runnable_tasks(self) -> Iterator[Task]:
+    def _admit_tasks(self) -> Iterator[Task]:
         """Yield each waiting run that is required or still fits into the time.
 
         Time is reserved for shrinking and repeating failures, and that reserve grows as failures
         are found. So this is lazy: whether a run fits is decided only when a worker is free.
         """
-        for task in filter(self._startup.allows, self._waiting_tasks()):
+        for task in filter(self._startup.allows, self._unstarted_tasks()):
             if self._failure_count >= (self.spec.budget.failures or math.inf):
                 self._end_reason = EndReason.ENOUGH_FAILURES
                 return
@@ -411,7 +417,7 @@ class Coordinator:
             elif not task.is_extra:
                 self._end_reason = EndReason.BUDGET_SPENT
 
-    def _waiting_tasks(self) -> Iterator[Task]:
+    def _unstarted_tasks(self) -> Iterator[Task]:
         """Yield the runs that have not begun: retries of earlier failures, and then the others."""
         runs = (task for task in self.tasks if not task.is_startup_check)
         waiting = [task for task in runs if task.number not in self._started]
@@ -434,7 +440,7 @@ class Coordinator:
             return False
         if not task.is_extra:  # The campaign has planned this very run anyway.
             return True
-        if not self._started:  # The first retry is always made.
+        if self._is_first_retry(task):  # It is always made.
             return True
         if self.results.has_come_back(
             self._earlier[task.earlier_failure].signature, task, self.tasks
@@ -450,12 +456,18 @@ class Coordinator:
         result = self.results.by_task.get(task.number)
         return task.expected_seconds if result is None else result.seconds
 
+    def _is_first_retry(self, task: Task) -> bool:
+        return task.earlier_failure is not None and not self._started
+
     def _has_time_for(self, task: Task) -> bool:
-        is_first_retry = task.earlier_failure is not None and not self._started
-        is_required = is_first_retry or task.number in self._required or self._needs_lower_run()
+        is_required = (
+            self._is_first_retry(task)
+            or task.number in self._required
+            or self._must_retry_at_lower_rate()
+        )
         return is_required or self._fits(self._expected_s(RunJob(task=task)) + self._reserved_s())
 
-    def _needs_lower_run(self) -> bool:
+    def _must_retry_at_lower_rate(self) -> bool:
         """Return whether the only run so far has overloaded the system, and so proved nothing."""
         if len(self._started) != 1:
             return False
@@ -464,24 +476,24 @@ class Coordinator:
     def _sizes_for(self, task: Task) -> dict[str, float]:
         """Return the rate and the times that suit the system, going by the runs so far.
 
-        The *sizes* of a run are its rate, its length and its failover time.  If failovers have
-        taken 10 s, for example, a run of 15 s is lengthened.
+        If failovers have taken 10 s, for example, a run of 15 s is lengthened.
         """
         if task.earlier_failure is not None:  # With other times, it would have other faults.
             return {}
 
         budget = self.spec.budget
         seconds_left = min((budget.seconds or math.inf) - self.elapsed_s, budget.task_seconds / 2)
-        has_chosen_time = TIME in task.fixed if task.is_random else "time_s" in task.explicit
+        # In a random run, ``explicit`` also has the sampled time.
+        user_chose_time = TIME in task.fixed if task.is_random else "time_s" in task.explicit
         durations = durations_for(
             task,
             self._impacts[task.configuration].attempts,
             seconds_left=seconds_left,
-            may_lengthen=not has_chosen_time,
+            may_lengthen=not user_chose_time,
         )
         return self._rates.options_for(task) | durations
 
-    def _first_shrink(self) -> Job:
+    def _fail_fast_shrink(self) -> Job:
         """Return the shrinking of the violation that has ended the search, however late it is."""
         pending = pending_shrinks(self.groups(), self.spec.budget.groups)
         if not pending:
@@ -504,7 +516,8 @@ class Coordinator:
         Shrinking usually waits until all runs have ended.  But if a slow run is still going when
         only the reserve is left, an idle worker begins at once.
         """
-        if self._fits(self._reserved_s()):
+        has_more_than_reserve = self._fits(self._reserved_s())
+        if has_more_than_reserve:
             return None
         for job in self._triage_jobs(self.groups()):
             if isinstance(job, ShrinkJob) and job.signature not in self._urgent_signatures:
@@ -527,10 +540,10 @@ class Coordinator:
             RerunJob(task=tasks[result.task], attempt=attempt)
             for result, attempt in pending_reruns(groups, tasks, self.spec.budget.reruns)
         ]
-        return list(self._within_budget(items))
+        return list(self._admit_jobs(items))
 
-    def _within_budget(self, items: Iterable[Job]) -> Iterator[Job]:
-        """Yield items lazily, skipping those that no longer fit in the campaign's time limit."""
+    def _admit_jobs(self, items: Iterable[Job]) -> Iterator[Job]:
+        """Yield items lazily, skipping those that no longer fit; that makes it ``BUDGET_SPENT``."""
         limit_s = self.spec.budget.seconds
         for job in items:
             if not self._fits(self._expected_s(job)):
@@ -550,8 +563,10 @@ class Coordinator:
         """Return the seconds to reserve for shrinking and repeating the failures found so far."""
         if not (reserve_s := self.spec.budget.reserve_s):
             return 0.0
-        # Trials that need the whole reserve would no longer fit by the time that they could begin.
-        chosen = self._shrinkable(group_findings(self._failures()), reserve_s - SHRINK_MARGIN_S)
+        # Reserve no time for a failure whose live trials would not fit into the reserve anyway.
+        chosen = self._shrinkable(
+            group_findings(self._sample_of_invalid_runs()), reserve_s - SHRINK_MARGIN_S
+        )
 
         budget, needed_s = self.spec.budget, 0.0
         for result in chosen:
@@ -577,7 +592,7 @@ class Coordinator:
                 seconds -= needed_s
         return chosen
 
-    def _failures(self) -> CampaignResults:
+    def _sample_of_invalid_runs(self) -> CampaignResults:
         """Return the first invalid runs."""
         invalid = (run for run in self.results.by_task.values() if run.verdict == "invalid")
         by_task = {run.task: run for run in islice(invalid, _FAILURES_SAMPLED_MAX)}
@@ -586,7 +601,7 @@ class Coordinator:
     def _expected_s(self, job: Job) -> float:
         match job:
             case ShrinkJob():
-                return min(self.spec.budget.shrink_s, 5.0)
+                return min(self.spec.budget.shrink_s, _SHRINK_USEFUL_MIN_S)
             case RunJob(task=task) | RerunJob(task=task) if task.is_random:
                 return task.expected_seconds + median_high(self._overheads_s or [0.0])
             case RunJob(task=task) | RerunJob(task=task):
@@ -596,7 +611,7 @@ class Coordinator:
 
 
 class _PollingIterator:
-    """An iterator that asks for each item, and so may have more after it has run dry."""
+    """Unlike a generator, this can yield after ``StopIteration``: a result may make jobs due."""
 
     def __init__(self, poll: Callable[[], Job | None]) -> None:
         self._poll = poll

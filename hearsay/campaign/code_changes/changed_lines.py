@@ -26,13 +26,20 @@ CHECKOUT: Final = Path(__file__).resolve().parents[3]
 CLUSTER: Final = "system_under_test/gossip_raft"
 NO_BASE: Final = "none"
 _DEFAULT_BASES: Final = ("origin/HEAD", "origin/main", "main", "HEAD")
-_PATHS: Final = (
+_CLUSTER_PATHSPECS: Final = (
     f"{CLUSTER}/*.py",
     f":!{CLUSTER}/simulation",
     f":!{CLUSTER}/runtime/cluster.py",
     f":!{CLUSTER}/runtime/planted_bugs.py",
 )
-_DIFF: Final = ("diff", "--no-ext-diff", "--no-textconv", "--no-color", "--inter-hunk-context=0")
+"""The cluster's code, without that which only serves Hearsay; ":!" excludes."""
+_PLAIN_DIFF: Final = (
+    "diff",
+    "--no-ext-diff",
+    "--no-textconv",
+    "--no-color",
+    "--inter-hunk-context=0",
+)
 
 
 class ChangedLines(Struct, frozen=True, kw_only=True):
@@ -72,18 +79,20 @@ def changed_lines(base: str | None, checkout: Path = CHECKOUT) -> ChangedLines |
 
 def _changes_since(checkout: Path, base: str, commit: str) -> ChangedLines | None:
     def files(*command: str) -> set[str]:
-        return set(git_output(checkout, *command, "-z", "--", *_PATHS).split("\0"))
+        return set(git_output(checkout, *command, "-z", "--", *_CLUSTER_PATHSPECS).split("\0"))
 
     untracked = files("ls-files", "--others", "--exclude-standard")
     lines: set[Line] = set()
     digest = hashlib.sha256()
-    for name in sorted(untracked | files(*_DIFF, "--name-only", commit)):
+    for name in sorted(untracked | files(*_PLAIN_DIFF, "--name-only", commit)):
         if (path := checkout / name).is_file():
             source = path.read_bytes()
             digest.update(source)
-            code = _code_lines(source)
-            numbers = code if name in untracked else _added_lines(checkout, commit, name)
-            lines.update((str(path), code[number]) for number in numbers if number in code)
+            reported_line_of = _code_lines(source)
+            changed = set(reported_line_of)
+            if name not in untracked:
+                changed.intersection_update(_added_lines(checkout, commit, name))
+            lines.update((str(path), reported_line_of[number]) for number in changed)
 
     if not lines:
         return None
@@ -97,7 +106,8 @@ def _changes_since(checkout: Path, base: str, commit: str) -> ChangedLines | Non
 
 
 def _added_lines(checkout: Path, commit: str, name: str) -> Iterator[int]:
-    diff = git_output(checkout, *_DIFF, "--unified=0", commit, "--", name)
+    diff = git_output(checkout, *_PLAIN_DIFF, "--unified=0", commit, "--", name)
+    # A hunk begins with "@@ -7,2 +9,3 @@": 3 new lines from line 9.  A count of 1 is left out.
     for first, count in re.findall(r"^@@ \S+ \+(\d+),?(\d*)", diff, re.MULTILINE):
         yield from range(int(first), int(first) + int(count or 1))
 
@@ -119,7 +129,7 @@ def _code_lines(source: bytes) -> dict[int, int]:
     code: dict[int, int] = {}
     for node in ast.walk(tree):  # Inner expressions come later, and so they win.
         if isinstance(node, ast.stmt) and _is_unreachable(node, reported):
-            code[node.lineno] = node.lineno
+            code[node.lineno] = node.lineno  # So it is listed as never executed.
         if isinstance(node, ast.Expr | ast.expr):
             span = range(node.lineno, (node.end_lineno or 0) + 1)
             if isinstance(node, ast.Expr) and isinstance(node.value, ast.Constant):  # A docstring.

@@ -19,6 +19,7 @@ from hearsay.system_under_test.interface.definition import with_settings
 from hearsay.system_under_test.programs.images.cache import load_image
 
 _VERSION_TIMEOUT_S: Final = 20.0
+"""How long a program may take to print its version; a guess."""
 _VERSION_CHARACTERS_MAX: Final = 120
 
 

@@ -17,17 +17,23 @@ from hearsay.options.system_table import BUILT_IN
 from hearsay.system_under_test.programs.processes.line_coverage import Line
 
 MEASURED_SHARE: Final = 0.2
-"""The share of the time for measured runs. They take 2.4 times as long, so 12% of runs are lost."""
+"""The share of the time for measured runs. They take 2.4 times as long, so 12% of runs are lost.
+
+The share is a guess.
+"""
 LIVE_LOAD_MAX_HZ: Final = 300
 LIVE_ELECTION_MIN_MS: Final = 1_000
 """The limits on a measured live run: its rate times its nodes, and its election time-out.
 
 Beyond them, the slower nodes might fall behind or lose their leader, and be blamed for that.
+Both values are guesses.
 """
 
 
 class LineTracker:
-    """Has runs measured, within ``MEASURED_SHARE``, until all changed lines have been executed.
+    """Decides which runs are *measured*, that is, record the lines that they execute.
+
+    It keeps within ``MEASURED_SHARE``, and stops once all changed lines have been executed.
 
     All simulated runs have one account of time. Each live matrix has its own, because it makes few
     runs, and may be the only one that starts a gateway.
@@ -36,6 +42,7 @@ class LineTracker:
     def __init__(self, changes: ChangedLines | None) -> None:
         self._missing = changes.lines - changes.at_import if changes else frozenset()
         self._credit_s: dict[int | None, float] = defaultdict(float)
+        """The seconds that each ``_account`` may still spend on measured runs."""
         self._booked_s: dict[int, float] = {}
         """What each run has added to its account; an estimate while it is under way."""
 
@@ -44,18 +51,19 @@ class LineTracker:
         if not self._missing:
             return frozenset()
         is_measured = self._credit_s[_account(task)] >= 0 and _may_measure(task, self._missing)
-        self._book(task, task.expected_seconds, is_measured=is_measured)
+        self._book_or_correct(task, task.expected_seconds, is_measured=is_measured)
         return self._missing if is_measured else frozenset()
 
     def on_end(self, task: Task, result: TaskResult) -> None:
         self._missing -= result.executed or frozenset()
-        self._book(task, result.seconds, is_measured=result.executed is not None)
+        self._book_or_correct(task, result.seconds, is_measured=result.executed is not None)
 
-    def _book(self, task: Task, seconds: float, *, is_measured: bool) -> None:
+    def _book_or_correct(self, task: Task, seconds: float, *, is_measured: bool) -> None:
         # With a share of a fifth, a run of 10 s earns 2 s of credit, or costs 8 s if it is
         # measured.
         amount_s = seconds * (MEASURED_SHARE - 1 if is_measured else MEASURED_SHARE)
-        self._credit_s[_account(task)] += amount_s - self._booked_s.get(task.number, 0.0)
+        estimate_s = self._booked_s.get(task.number, 0.0)
+        self._credit_s[_account(task)] += amount_s - estimate_s
         self._booked_s[task.number] = amount_s
 
 
@@ -82,6 +90,7 @@ def summarize_lines(changes: ChangedLines, results: Iterable[TaskResult]) -> Lin
 
 
 def _account(task: Task) -> int | None:
+    """Return the matrix of a live run, and ``None`` for all simulated runs."""
     return task.matrix if task.live else None
 
 

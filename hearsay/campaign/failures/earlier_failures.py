@@ -25,11 +25,11 @@ from hearsay.campaign.task import Task
 from hearsay.store.store import CAMPAIGNS
 
 TRIES: Final = 3
-"""A live run fails only by chance, so a campaign repeats it up to this many times."""
+"""A live run fails only by chance, so a campaign repeats it up to this many times; a guess."""
 MISSES_MAX: Final = 5
-"""A failure is forgotten when this many campaigns in a row have not seen it."""
+"""A failure is forgotten when this many campaigns in a row have not seen it; a guess."""
 
-_DURATIONS: Final = ("time_s", "failover_time_s", "rate_hz")
+_SIZE_OPTIONS: Final = ("time_s", "failover_time_s", "rate_hz")
 
 
 class EarlierFailure(Struct, frozen=True, kw_only=True):
@@ -61,7 +61,7 @@ class EarlierFailure(Struct, frozen=True, kw_only=True):
             settings=task.settings,
             seed=task.options.seed,
             sampled=task.sampled,
-            durations={name: given[name] for name in _DURATIONS if name in given},
+            durations={name: given[name] for name in _SIZE_OPTIONS if name in given},
         )
 
     @property
@@ -121,21 +121,23 @@ def with_retries(
     # One run stands for each combination of the user's options.  A retry takes those options from
     # it, and the rest from the old failure.
     runs = (task for task in tasks if not task.is_startup_check)
-    models = list({(task.matrix, repr(task.fixed)): task for task in runs}.values())
+    templates = list({(task.matrix, repr(task.fixed)): task for task in runs}.values())
 
+    planned = list(tasks)
     retries = []
     for index, failure in enumerate(failures):
-        retry = _closest_retry(failure, models, choices)
+        retry = _closest_retry(failure, templates, choices)
         if retry is None:
             continue
         # If the campaign plans this very run anyway, the repetition takes its place.
-        others = [task for task in tasks if not _is_same_run(task, retry)]
-        retries.append(replace(retry, earlier_failure=index, is_extra=len(others) == len(tasks)))
-        tasks = others
+        replaces_planned = any(_is_same_run(task, retry) for task in planned)
+        planned = [task for task in planned if not _is_same_run(task, retry)]
+        retries.append(replace(retry, earlier_failure=index, is_extra=not replaces_planned))
 
-    by_chance = [retry for retry in retries if retry.is_extra and not retry.is_exact]
-    every = (*tasks, *retries, *by_chance * (TRIES - 1))
-    return [replace(task, number=number) for number, task in enumerate(every)]
+    inexact = [retry for retry in retries if retry.is_extra and not retry.is_exact]
+    further_tries = inexact * (TRIES - 1)
+    all_tasks = (*planned, *retries, *further_tries)
+    return [replace(task, number=number) for number, task in enumerate(all_tasks)]
 
 
 def _is_same_run(planned: Task, retry: Task) -> bool:
@@ -146,30 +148,32 @@ def _is_same_run(planned: Task, retry: Task) -> bool:
 
 
 def _closest_retry(
-    failure: EarlierFailure, models: Iterable[Task], choices: Sequence[Choices]
+    failure: EarlierFailure, templates: Iterable[Task], choices: Sequence[Choices]
 ) -> Task | None:
     # A change of settings may be the fix, so other settings will do if the old ones are gone.
-    for model in sorted(models, key=lambda model: model.settings != failure.settings):
-        if retry := _retry(failure, model, choices):
+    for template in sorted(templates, key=lambda template: template.settings != failure.settings):
+        if retry := _retry(failure, template, choices):
             return retry
     return None
 
 
-def _retry(failure: EarlierFailure, model: Task, choices: Sequence[Choices]) -> Task | None:
-    """Return the run like ``model`` that repeats ``failure``, or ``None`` if there is none."""
-    if model.scope != failure.scope:
+def _retry(failure: EarlierFailure, template: Task, choices: Sequence[Choices]) -> Task | None:
+    """Return the run like ``template`` that repeats ``failure``, or ``None`` if there is none."""
+    if template.scope != failure.scope:
         return None
 
     try:
-        if (index := model.choices_index) is None:
-            task = replace(model, options=replace(model.options, seed=failure.seed))
-        elif all(_may_choose(choices[index], *value) for value in failure.sampled.items()):
+        if (index := template.choices_index) is None:
+            task = replace(template, options=replace(template.options, seed=failure.seed))
+        elif all(_may_choose(choices[index], name, text) for name, text in failure.sampled.items()):
             task = sampled_task(choices, index, failure.sampled, failure.seed)
         else:
             return None
 
         # The file is not trusted, so it may set no other option in this way.
-        durations = {name: size for name, size in failure.durations.items() if name in _DURATIONS}
+        durations = {
+            name: size for name, size in failure.durations.items() if name in _SIZE_OPTIONS
+        }
         task = task.with_options(durations)
         check_task(task)
     except BadInput:  # The system has changed since.

@@ -32,7 +32,7 @@ from hearsay.histories.op import FOREVER, Op
 _RIVAL_WRITES_MIN: Final = 10
 """A node whose writes fail has stepped down once the others have acknowledged this many.
 
-One failure is too little, because a leader may abort a transaction, too.
+One failure is too little, because a leader may abort a transaction, too.  The value is a guess.
 """
 
 
@@ -48,31 +48,33 @@ def recovery_windows(history: History, faults: Iterable[FaultWindow]) -> list[tu
     # First test whether the nodes read each other's writes before any fault; they may never do so.
     # The shards of a store never read each other's writes, and the value of a counter does not say
     # who wrote it.  Such nodes always look apart, so their answers say nothing about a recovery.
-    sources = _unique_writes(history)
-    healthy = [op for op in history.ops if op.completed < spans[0][0]]
+    write_of_value = _unique_writes(history)
+    first_fault_ns, _ = spans[0]
+    healthy = [op for op in history.ops if op.completed < first_fault_ns]
     writers = {op.node for op in healthy if _is_acknowledged_write(op)}
-    if not writers or _reunited_ns(writers, healthy, sources, since_ns=0) == FOREVER:
+    if not writers or _reunited_ns(writers, healthy, write_of_value, since_ns=0) == FOREVER:
         return spans
 
     windows = []
-    since_ns = 0
+    previous_recovery_ns = 0
     next_starts_ns = [*(began_ns for began_ns, _ in spans[1:]), FOREVER]
     for (began_ns, ended_ns), until_ns in zip(spans, next_starts_ns, strict=True):
-        ops = [op for op in history.ops if since_ns <= op.invoked < until_ns]
+        ops = [op for op in history.ops if previous_recovery_ns <= op.invoked < until_ns]
         # An election that began under the fault may end after it.  A much later one has another
         # cause, so its losses are not those of the fault.
-        takeover_ns = ended_ns + max(ended_ns - began_ns, SETTLING_MIN_NS)
-        last_answers_ns = _last_answers_ns(ops, takeover_ns)
+        takeover_deadline_ns = ended_ns + max(ended_ns - began_ns, SETTLING_MIN_NS)
+        last_answers_ns = _last_answers_ns(ops, takeover_deadline_ns)
         rivals = {node: last for node, last in last_answers_ns.items() if last > ended_ns}
 
-        since_ns = ended_ns
+        recovered_ns = ended_ns
         if len(rivals) > 1:
             # If n0 last answers at 9 s and n1 at 20 s, then n1 serves alone from 9 s on.
             alone_ns = sorted(rivals.values())[-2]
-            reunited_ns = _reunited_ns(rivals, ops, sources, since_ns=ended_ns)
+            reunited_ns = _reunited_ns(rivals, ops, write_of_value, since_ns=ended_ns)
             # The final reads are made after the system has settled, so they always count.
-            since_ns = max(ended_ns, min(alone_ns, reunited_ns, history.last_reads_from))
-        windows.append((began_ns, since_ns))
+            recovered_ns = max(ended_ns, min(alone_ns, reunited_ns, history.last_reads_from))
+        windows.append((began_ns, recovered_ns))
+        previous_recovery_ns = recovered_ns
     return windows
 
 
@@ -88,63 +90,66 @@ def _merged(faults: Iterable[FaultWindow]) -> list[tuple[int, int]]:
 
 @dataclass(slots=True)
 class _Writer:
-    """A node that acknowledges writes; the last two fields count from its latest one."""
+    """A node that acknowledges writes.  Each such write replaces this record by a new one."""
 
     last_answer_ns: int
-    has_failed: bool = False
-    rival_writes: int = 0
+    has_failed_since_write: bool = False
+    rival_writes_since: int = 0
 
     @property
     def has_stepped_down(self) -> bool:
-        return self.has_failed and self.rival_writes >= _RIVAL_WRITES_MIN
+        return self.has_failed_since_write and self.rival_writes_since >= _RIVAL_WRITES_MIN
 
 
-def _last_answers_ns(ops: Sequence[Op], takeover_ns: int) -> dict[str, int]:
-    """Return until when each node served that has acknowledged a write by ``takeover_ns``."""
+def _last_answers_ns(ops: Sequence[Op], takeover_deadline_ns: int) -> dict[str, int]:
+    """Map each node that acknowledged a write by the deadline to the time of its last answer."""
     writers: dict[str, _Writer] = {}
     for op in ops:
         writer = writers.get(op.node)
         if _is_acknowledged_write(op):
             for other in writers.values():
-                other.rival_writes += 1
-            # After ``takeover_ns`` no node becomes a writer, but one that still is goes on.
-            if op.invoked <= takeover_ns or (writer and not writer.has_stepped_down):
+                other.rival_writes_since += 1
+            # After the deadline no node becomes a writer, but one that still is goes on.
+            if op.invoked <= takeover_deadline_ns or (writer and not writer.has_stepped_down):
                 writers[op.node] = _Writer(op.completed)
-        elif writer is None or writer.has_failed:
+        elif writer is None or writer.has_failed_since_write:
             continue  # What a follower answers to reads does not prolong the failover.
         elif isinstance(op.outcome, Ok):
             writer.last_answer_ns = max(writer.last_answer_ns, op.completed)
         elif not op.call.read_only:
-            writer.has_failed = True
+            writer.has_failed_since_write = True
     return {node: writer.last_answer_ns for node, writer in writers.items()}
 
 
 def _reunited_ns(
     nodes: Collection[str],
     ops: Sequence[Op],
-    sources: Mapping[tuple[str, Hashable], Op],
+    write_of_value: Mapping[tuple[str, Hashable], Op],
     *,
     since_ns: int,
 ) -> int:
-    """Return when reads of writes from after ``since_ns`` had joined all ``nodes``, or FOREVER."""
+    """Return when all ``nodes`` were joined, directly or through others; or FOREVER.
+
+    Two nodes are *joined* once one reads a write that the other took after ``since_ns``.
+    """
     if len(nodes) == 1:
         return since_ns
-    groups = {op.node: {op.node} for op in ops}
+    group_of = {op.node: {op.node} for op in ops}
     for op in ops:
-        for source in _writes_read_by(op, sources):
-            if source.invoked >= since_ns and source.node not in groups[op.node]:
-                joined = groups[op.node] | groups.get(source.node, set())
-                groups.update(dict.fromkeys(joined, joined))
+        for write in _writes_read_by(op, write_of_value):
+            if write.invoked >= since_ns and write.node not in group_of[op.node]:
+                joined = group_of[op.node] | group_of.get(write.node, set())
+                group_of.update(dict.fromkeys(joined, joined))
                 if joined.issuperset(nodes):
                     return op.completed
     return FOREVER
 
 
-def _writes_read_by(op: Op, sources: Mapping[tuple[str, Hashable], Op]) -> Iterator[Op]:
+def _writes_read_by(op: Op, write_of_value: Mapping[tuple[str, Hashable], Op]) -> Iterator[Op]:
     for access in accesses_of(op):
         if not access.is_write:
             values = identities_of(elements_of(access.value))
-            yield from filter(None, (sources.get((access.key, value)) for value in values))
+            yield from filter(None, (write_of_value.get((access.key, value)) for value in values))
 
 
 def _unique_writes(history: History) -> dict[tuple[str, Hashable], Op]:

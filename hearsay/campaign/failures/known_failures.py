@@ -6,7 +6,7 @@ import json
 from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from dataclasses import replace
 from pathlib import Path
-from typing import Final
+from typing import Final, NamedTuple
 
 from msgspec import Struct
 
@@ -41,6 +41,13 @@ _UNIQUE_FAULTS: Final = frozenset({"power", "disk", "damage", "clock", "upgrade"
 The others stand in for each other: a node lags after a partition, but also after a pause or a kill.
 """
 _NEAR_MISSES_MAX: Final = 2
+
+
+class _Comparison(NamedTuple):
+    """What a run had, and whether that meets a condition."""
+
+    found: object
+    is_met: bool
 
 
 class KnownFailure(Struct, frozen=True, kw_only=True, forbid_unknown_fields=True):
@@ -92,17 +99,15 @@ class KnownFailure(Struct, frozen=True, kw_only=True, forbid_unknown_fields=True
                 differences.append(f"{condition}, and this run had {had}")
         return differences
 
-    def _compare(
-        self, options: RunOptions, faults: Collection[str]
-    ) -> dict[str, tuple[object, bool]]:
-        """Map the name of each condition to what the run had, and to whether that meets it."""
+    def _compare(self, options: RunOptions, faults: Collection[str]) -> dict[str, _Comparison]:
+        """Map the name of each condition to its comparison with the run."""
         injected = {name for fault in faults for name in _fault_aliases(fault, options.faults)}
         workloads = (options.workload, options.workload_alias)
-        actual: dict[str, tuple[object, bool]] = {
-            "system": (Path(options.system).name, self.matches_system(options.system)),
-            "workload": (options.workload, self.workload in workloads),
-            "faults": (list(faults), injected.issuperset(self.faults)),
-            "nodes": (options.nodes, self.nodes == options.nodes),
+        actual: dict[str, _Comparison] = {
+            "system": _Comparison(Path(options.system).name, self.matches_system(options.system)),
+            "workload": _Comparison(options.workload, self.workload in workloads),
+            "faults": _Comparison(list(faults), injected.issuperset(self.faults)),
+            "nodes": _Comparison(options.nodes, self.nodes == options.nodes),
         }
 
         settings = {name: getattr(options, name) for name in SETTING_SHORTCUTS} | options.settings
@@ -112,7 +117,7 @@ class KnownFailure(Struct, frozen=True, kw_only=True, forbid_unknown_fields=True
             for name, value in wanted.items():
                 found = values.get(setting_key(name))
                 is_met = found is not None and _normalize(found) == _normalize(value)
-                actual[f"{table}.{name}"] = (found, is_met)
+                actual[f"{table}.{name}"] = _Comparison(found, is_met)
         return actual
 
     def matches_system(self, system: str) -> bool:
@@ -158,7 +163,8 @@ def _signature_problem(signatures: Sequence[str]) -> str:
     if not signatures:
         return f"is empty; {advice}"
     for text in signatures:
-        if not all(text.partition(": ")):
+        checker, _, kind = text.partition(": ")
+        if not checker or not kind:
             return f"{text!r} does not have the form 'CHECKER: KIND'; {advice}"
         if text.startswith("any: ") and text not in (LOST_WRITE, STALE_READ):
             return not_one_of(text, (LOST_WRITE, STALE_READ))
@@ -179,7 +185,7 @@ def without_signatures(
             )
             if new == verdict.anomalies:
                 remaining[name] = verdict
-            elif new:  # The counts of the whole may be about the other anomalies.
+            elif new:  # Clear the totals and notes, which may describe the removed anomalies.
                 remaining[name] = replace(verdict, anomalies=new, more=0, loss="", note="")
     return remaining
 
@@ -194,10 +200,11 @@ def near_misses(
 
     ``found`` has the run's new signatures, each with its general ones.
     """
+    run_signatures = set(found).union(*found.values())
     misses = []
     for entry in entries:
         differences = entry.differences(options, faults)
-        if set(found).union(*found.values()).isdisjoint(entry.signatures):
+        if run_signatures.isdisjoint(entry.signatures):
             # A signature reads "CHECKER: KIND: SYMPTOM", and only another symptom is a near miss.
             kinds = [signature.split(": ")[:2] for signature in entry.signatures]
             other = next((own for own in found if own.split(": ")[:2] in kinds), None)
@@ -241,8 +248,8 @@ def suggest_entry(
 
 def _conditions_of(task: Task, signatures: Sequence[str], faults: tuple[str, ...]) -> list[str]:
     given = task.given
-    chosen = set(map(setting_key, pairs_in(task.fixed.get("option"))))
-    options = given.get("workload_options", {})
+    typed_by_user = set(map(setting_key, pairs_in(task.fixed.get("option"))))
+    workload_options = given.get("workload_options", {})
 
     # This symptom only says that some answer is wrong, so the entry is limited to one workload.
     is_vague = any(f": {IMPOSSIBLE}" in signature for signature in signatures)
@@ -254,13 +261,17 @@ def _conditions_of(task: Task, signatures: Sequence[str], faults: tuple[str, ...
         faults=faults,
         nodes=given.get("nodes") if "nodes" in task.fixed else None,
         set=dict(task.settings),
-        option={name: value for name, value in options.items() if setting_key(name) in chosen},
+        option={
+            name: value
+            for name, value in workload_options.items()
+            if setting_key(name) in typed_by_user
+        },
     )
     return list(entry.conditions.values())
 
 
 def _fault_aliases(fault: str, requested: Collection[str]) -> Iterator[str]:
-    """Yield the names of an injected ``fault``, in a run that was ``requested`` for these kinds."""
+    """Yield the names that an entry may use for ``fault``; the run ``requested`` these kinds."""
     # These kinds may inject such a fault: "kill" comes from "kill", but also from "kill:loop".
     kinds = {
         kind
@@ -268,7 +279,8 @@ def _fault_aliases(fault: str, requested: Collection[str]) -> Iterator[str]:
         if fault in names_in(templates_of(kind, SAMPLE_NODES, FAULT_KINDS))
     }
     yield fault
-    yield from _UNIQUE_FAULTS & {without_variant(fault)}
+    yield from _UNIQUE_FAULTS & {without_variant(fault)}  # "disk" for "disk:full".
+    # Its kind, and variants such as "kill:once" that a kind alone stands for.
     yield from (
         kind for kind in kinds if kind == without_variant(fault) or is_default_variant(kind)
     )

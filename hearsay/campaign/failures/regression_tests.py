@@ -20,7 +20,7 @@ from hearsay.worlds.live.shrink import portable_test
 def write_tests(
     directory: CampaignDirectory, store: Path, groups: Iterable[Group], repository: str
 ) -> dict[int, str]:
-    """Write a test for each proven group, from its shrunk run or else from its first live one.
+    """Write a test for each proven group, from its shrunk run, or else its first if that is live.
 
     Returns:
         The path of each test relative to ``store``, by the number of its group's first task.
@@ -42,8 +42,9 @@ def write_tests(
 
 
 def _test_files(store: Path, group: Group, stem: str, repository: str) -> dict[str, str]:
-    shrunk = group.shrunk if group.shrunk is not None and group.shrunk.run else None
-    run = RunDirectory(store / (shrunk or group.first).run)
+    shrink_result = group.shrunk if group.shrunk is not None and group.shrunk.run else None
+    run_name = group.first.run if shrink_result is None else shrink_result.run
+    run = RunDirectory(store / run_name)
     if run.shrunk.exists():  # The simulator's test reads its steps from a file beside it.
         test = run.regression_test.read_text(encoding="utf-8")
         return {
@@ -51,11 +52,11 @@ def _test_files(store: Path, group: Group, stem: str, repository: str) -> dict[s
             f"{stem}.py": test.replace(f'"{run.shrunk.name}"', f'"{stem}.json"'),
         }
     if run.read_record().is_simulated:
-        return {}
-    if shrunk is None:
+        return {}  # A simulated run gets a test only by shrinking.
+    if shrink_result is None:
         failures, trials = 1 + group.rerun_failures, 1 + len(group.reruns)
     else:
-        failures, trials = shrunk.failures, shrunk.trials
+        failures, trials = shrink_result.failures, shrink_result.trials
     counts = TrialCounts(failures=failures, passes=trials - failures)
     root = Path(repository).resolve()
     test = portable_test(run, group.signature, counts, root, is_minimal=group.is_fully_shrunk)

@@ -62,6 +62,7 @@ from hearsay.worlds.live.plan import LivePlan, require_environment, with_images
 from hearsay.worlds.live.world import LIVE
 
 _RATES_HZ: Final = ("100", "400", "30", "1500")
+"""The rates that runs get, the most promising first; guesses."""
 _MACHINE_TIMINGS: Final = {
     "call-ns": (DEFAULT, "500", "6000"),
     "sync-us": (DEFAULT, "10000", "100"),
@@ -86,7 +87,7 @@ _STICKY_GUARANTEES: Final = (
 
 
 def prepare(plan: LivePlan) -> tuple[System, RunOptions]:
-    """Return the system and the options of a live run; raise ``BadInput`` if it cannot be made."""
+    """Unpack a live run's images, and return its system and options; or raise ``BadInput``."""
     require_environment(plan)
     with_images(plan)  # Now, so that unpacking does not count against the time of a run.
     system, options, schedule = plan.system, plan.options, plan.schedule
@@ -118,7 +119,7 @@ class _ChoicesBuilder:
     def __init__(self, fixed: Mapping[str, Any], pool: Sequence[str]) -> None:
         self._fixed = dict(fixed)
         self._fault_pool = pool
-        self._system, self._options = self._prepare()
+        self._system, self._options = self._try_options()
         self._excluded: dict[str, list[str]] = defaultdict(list)
         self._forbidden: tuple[str, ...] = ()
 
@@ -127,20 +128,20 @@ class _ChoicesBuilder:
         values = {
             WORKLOAD: self._supported_values(WORKLOAD, listed_workloads),
             NODES: self._supported_values(NODES, self._cluster_sizes()),
-            **self._variants(),
+            **self._setting_values(),
             **self._client_choices(),
             **self._machine_choices(),
         }
         workloads = values[WORKLOAD] or listed_workloads
-        conflicts = list(self._conflicts_of_variants(values, workloads))
+        conflicts = list(self._conflicts_of_settings(values, workloads))
 
         kinds: dict[str, tuple[str, ...]] = {}
         if not self._fixed.keys() & {FAULTS, "schedule"}:
             kinds = self._fault_kinds(values, conflicts)
             # The runs of a pool name single variants, such as "kill:loop". If the kind "kill" were
             # among the values too, the summary might report it as never injected.
-            variants = tuple(kind for kind in kinds if with_variants(kind) == [kind])
-            values[FAULTS] = variants if self._fault_pool else (NO_FAULTS, *kinds)
+            single_faults = tuple(kind for kind in kinds if with_variants(kind) == [kind])
+            values[FAULTS] = single_faults if self._fault_pool else (NO_FAULTS, *kinds)
             values[AT_ONCE] = ("1", "2", "3") if kinds else ()
 
         has_random_faults = "schedule" not in self._fixed and bool(kinds or self._options.faults)
@@ -157,7 +158,7 @@ class _ChoicesBuilder:
             has_pool=bool(self._fault_pool),
             conflicts=tuple(conflicts),
             tuning=self._tuning_settings(values),
-            contended=tuple(filter(self._has_many_keys, workloads)),
+            contended=tuple(filter(self._may_choose_key_count, workloads)),
             burst_clients=self._burst_clients(),
             knows_leader=knows_leader(self._system),
             left_out={reason: tuple(names) for reason, names in self._excluded.items()},
@@ -185,16 +186,16 @@ class _ChoicesBuilder:
             return False
         # If the system does not name its leader, each node is hit in turn.  That tests a failover
         # only if the others make a majority.
-        return knows_leader(system) or max(system.roles.values(), default=self._options.nodes) > 2
+        return knows_leader(system) or _survives_loss_of_a_node(system, self._options.nodes)
 
-    def _prepare(self, sampled: Mapping[str, str] | None = None) -> tuple[System, RunOptions]:
+    def _try_options(self, sampled: Mapping[str, str] | None = None) -> tuple[System, RunOptions]:
         no_faults = {} if "schedule" in self._fixed else {FAULTS: NO_FAULTS}
         raw_options = to_raw_options(self._fixed, {**no_faults, **(sampled or {})})
         return prepare(LIVE.plan(0, parse_options(with_defaults(raw_options))))
 
     def _unsupported_reason(self, sampled: Mapping[str, str]) -> str | None:
         try:
-            self._prepare(sampled)
+            self._try_options(sampled)
         except InapplicableGuarantee as error:
             return error.reason  # Workloads with the same reason are listed together.
         except BadOption as error:
@@ -263,7 +264,7 @@ class _ChoicesBuilder:
             sizes.append(4)
         return [str(size) for size in (*sizes, *self._system.campaign.nodes)]
 
-    def _variants(self) -> dict[str, tuple[str, ...]]:
+    def _setting_values(self) -> dict[str, tuple[str, ...]]:
         """Return the values of each setting that may vary, the default among them."""
         options = {option.attribute: option for option in options_of(self._system, System)}
         variants = {}
@@ -281,7 +282,7 @@ class _ChoicesBuilder:
 
     def _tolerates_fixed_faults(self, name: str, text: str) -> bool:
         """Return whether a variant tolerates the user's faults as well as the system itself."""
-        variant, baseline = self._variant(name, text).campaign, self._system.campaign
+        variant, baseline = self._system_with(name, text).campaign, self._system.campaign
         kinds = chain.from_iterable(map(with_variants, self._options.faults))
         return all(variant.allows(kind) or not baseline.allows(kind) for kind in kinds)
 
@@ -305,6 +306,7 @@ class _ChoicesBuilder:
         }
 
     def _timeouts_ms(self) -> list[int]:
+        """Return the time-outs to try.  Without a pool, the sampler expects the default last."""
         default_ms = self._options.operation_timeout_ms
         if _TIMEOUT_SENSITIVE_OPTIONS & self._options.workload_options.keys():
             return [default_ms]
@@ -321,7 +323,7 @@ class _ChoicesBuilder:
         return [max(default_ms, min(ms, longest_ms)) for ms in wanted_ms]
 
     def _is_too_slow_for_high_rates(self) -> bool:
-        """Return whether the nodes are mere exercises, or calls are as slow as test programs."""
+        """Return whether calls are slow, or the nodes are exercises such as Maelstrom's."""
         workloads = workloads_of(self._system).values()
         own_workloads = (workload for workload in workloads if not isinstance(workload, str))
         has_slow_calls = any(workload.call_timeout_s for workload in own_workloads)
@@ -339,21 +341,22 @@ class _ChoicesBuilder:
             MACHINE_PREFIX + name: texts for name, texts in timings.items() if name not in given
         }
 
-    def _has_many_keys(self, workload: str) -> bool:
+    def _may_choose_key_count(self, workload: str) -> bool:
         raw_options = to_raw_options(self._fixed, {WORKLOAD: workload})
         options = RunOptions(seed=0, **parse_options(with_defaults(raw_options)))
         if KEYS in options.workload_options:  # The user or the system has a reason.
             return False
         keys = getattr(workload_of(options), KEYS.replace("-", "_"), 0)
-        return isinstance(keys, int) and keys > 2 and not options.workload_place
+        is_stock = not options.workload_place
+        return is_stock and isinstance(keys, int) and keys > 2
 
-    def _conflicts_of_variants(
+    def _conflicts_of_settings(
         self, values: Mapping[str, tuple[str, ...]], workloads: Iterable[str]
     ) -> Iterator[tuple[OptionValue, OptionValue]]:
         """Yield the workloads that a variant rules out, by changing the system's guarantee."""
         baseline = self._system
         for name, text in _non_default_settings(values):
-            system = self._variant(name, text)
+            system = self._system_with(name, text)
             if (system.promises, system.workloads) != (baseline.promises, baseline.workloads):
                 for workload in workloads:
                     if self._unsupported_reason({name: text, WORKLOAD: workload}):
@@ -363,10 +366,12 @@ class _ChoicesBuilder:
         """Return the settings that have no variant with another guarantee."""
         variants = _non_default_settings(values)
         usual = self._system.promises
-        others = {name for name, text in variants if self._variant(name, text).promises != usual}
+        others = {
+            name for name, text in variants if self._system_with(name, text).promises != usual
+        }
         return tuple(dict.fromkeys(name for name, _ in variants if name not in others))
 
-    def _variant(self, name: str, text: str) -> System:
+    def _system_with(self, name: str, text: str) -> System:
         return with_settings(self._system, {name.removeprefix(SETTING_PREFIX): text})
 
     def _fault_kinds(
@@ -388,12 +393,13 @@ class _ChoicesBuilder:
         if self._fault_pool and self._forbidden:
             raise EnvironmentFailure(f"{self._forbidden[0]}: {reasons[self._forbidden[0]]}")
         if self._fault_pool and not possible:
-            raise BadOption("--fault_pool", ": ".join(next(iter(reasons.items()))))
+            kind, reason = next(iter(reasons.items()))
+            raise BadOption("--fault_pool", f"{kind}: {reason}")
 
         # A smaller cluster, or a variant of the system, may tolerate fewer of these kinds.
         setups = {(NODES, size): (self._system, options) for size, options in sized.items()}
         for value in _non_default_settings(values):
-            variant = self._variant(*value)
+            variant = self._system_with(*value)
             if _fault_traits(variant) != _fault_traits(self._system):
                 setups[value] = variant, largest
         for value, (system, options) in setups.items():
@@ -417,6 +423,10 @@ def _non_default_settings(values: Mapping[str, tuple[str, ...]]) -> list[OptionV
     return [(name, text) for name in names for text in values[name] if text != DEFAULT]
 
 
+def _survives_loss_of_a_node(system: System, node_count: int) -> bool:
+    return max(system.roles.values(), default=node_count) >= 3
+
+
 def _fault_traits(system: System) -> tuple[object, ...]:
     """Return the traits that decide which faults ``system`` supports or tolerates."""
     kinds = catalogue_of(system).kinds
@@ -427,7 +437,10 @@ def _fault_traits(system: System) -> tuple[object, ...]:
 def _tolerated_faults(
     candidates: Iterable[str], system: System, options: RunOptions
 ) -> tuple[dict[str, tuple[str, ...]], dict[str, str]]:
-    """Return the journal names of each possible kind of fault, and why not for each other."""
+    """Split ``candidates`` into the kinds that the system must survive, and the others.
+
+    The first result maps each kind to its names in journals, and the second to the reason.
+    """
     nodes = node_names(options)
     catalogue = catalogue_of(system)
     supported = catalogue.supported(nodes)
@@ -455,7 +468,7 @@ def _why_not_tolerated(kind: str, system: System, options: RunOptions, catalogue
         tears = isinstance(fault, CrashTorn) and not system.files.tolerated
         if tears or (is_damage(fault) and not catalogue.tolerates(fault)):
             return "the system must declare Files(tolerates_damage=...)"
-        if is_damage(fault) and max(system.roles.values(), default=len(nodes)) < 3:
+        if is_damage(fault) and not _survives_loss_of_a_node(system, len(nodes)):
             return "with fewer than three nodes of a role, no majority would keep its data"
         if isinstance(fault, Partition | FlappingPartition) and not catalogue.is_default(fault):
             return f"the nodes of {name} may bypass the proxies when they talk to each other"

@@ -13,7 +13,8 @@ from hearsay.campaign.task import Task
 
 RATE_DIVISOR: Final = 4
 """Later runs get at most this fraction of a rate that was too high.  A run that overloads the
-system can take minutes, so a large step is cheaper than several small ones."""
+system can take minutes, so a large step is cheaper than several small ones.  The value is a guess.
+"""
 RATE_MIN_HZ: Final = 1
 
 

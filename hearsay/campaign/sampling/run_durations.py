@@ -1,7 +1,7 @@
 """Size a campaign's live runs by the time that their system needs for a failover.
 
 These measurements only make good use of the campaign's time.  The limit for stalls, which decides
-verdicts, is the one that the system declares.
+verdicts, is the one that the system declares.  The factors here are guesses.
 """
 
 from __future__ import annotations
@@ -61,18 +61,18 @@ def durations_for(
     # ``slowest_s`` is 0 if the system has never failed over, which does not make it fast.
     is_fast = is_known and slowest_s > 0 and fast_s < _DEFAULT_FAILOVER_TIME_S
 
-    if options.failover_time_s:
-        pass  # The user has chosen it.
-    elif _has_pair(task) and standby_s > _DEFAULT_FAILOVER_TIME_S:
-        durations["failover_time_s"] = float(math.ceil(standby_s))
-    elif is_fast and _may_speed_up(task):
-        durations["failover_time_s"] = float(fast_s)
+    if not options.failover_time_s:  # Otherwise the user has chosen it.
+        if _has_pair(task) and standby_s > _DEFAULT_FAILOVER_TIME_S:
+            durations["failover_time_s"] = float(math.ceil(standby_s))
+        elif is_fast and _may_speed_up(task):
+            durations["failover_time_s"] = float(fast_s)
 
     wanted_s = FAILOVERS_PER_RUN * slowest_s
     if may_lengthen and wanted_s > options.time_s:
         # A run without room for one failover is of no use.  So it gets that room even if too little
         # time is left, and the coordinator then skips it.
-        time_s = max(min(wanted_s, available_s / 2), slowest_s, options.time_s)
+        affordable_s = min(wanted_s, available_s / 2)
+        time_s = max(affordable_s, slowest_s, options.time_s)
         durations["time_s"] = float(math.ceil(time_s))
     return durations
 
@@ -111,5 +111,7 @@ def _may_speed_up(task: Task) -> bool:
     come at the end of a long fault.
     """
     options = task.options
-    waits_long = options.operation_timeout_ms >= LONG_TIMEOUT_MS and (options.at_once or 1) == 1
+    # The sampler's profile ``_CLIENTS_WAIT_LONG`` has these two values.
+    has_one_fault_at_a_time = (options.at_once or 1) == 1
+    waits_long = options.operation_timeout_ms >= LONG_TIMEOUT_MS and has_one_fault_at_a_time
     return task.is_random and not waits_long

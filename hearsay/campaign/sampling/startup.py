@@ -15,11 +15,15 @@ from hearsay.campaign.sampling.values import OptionValue, startup_values
 from hearsay.campaign.task import Task
 
 
-class _Setting(NamedTuple):
+class _Factor(NamedTuple):
     """One ``value`` of the ``Choices`` with this index; ``None`` stands for their defaults."""
 
     choices_index: int | None
     value: OptionValue | None
+
+    @property
+    def is_defaults(self) -> bool:
+        return self.value is None
 
 
 class StartupTracker:
@@ -27,25 +31,27 @@ class StartupTracker:
 
     def __init__(self, tasks: Sequence[Task], results: CampaignResults) -> None:
         self._results = results
-        # The last setting of a check is the one that it tries.
-        self._checks = {_settings_of(task)[-1]: task for task in tasks if task.is_startup_check}
-        self._started: set[_Setting] = set()
-        self._failed: dict[_Setting, None] = {}
+        # ``startup_checks`` puts the value that a check tries last.
+        self._checks = {_factors_of(task)[-1]: task for task in tasks if task.is_startup_check}
+        self._in_started_run: set[_Factor] = set()
+        self._in_failed_run: dict[_Factor, None] = {}  # An ordered set.
         for result in results.by_task.values():
             self.record(tasks[result.task], result)
 
     def record(self, task: Task, result: TaskResult) -> None:
         if result.verdict == "environment":
-            self._failed |= dict.fromkeys(_settings_of(task))
+            self._in_failed_run |= dict.fromkeys(_factors_of(task))
         else:
-            self._started.update(_settings_of(task))
+            self._in_started_run.update(_factors_of(task))
 
     def allows(self, task: Task) -> bool:
         """Return whether ``task`` is an ordinary run, and has no suspect among its values."""
         if task.is_startup_check:
             return False
-        # The defaults, whose value is ``None``, are part of every run, and never hold one back.
-        return not any(self._is_suspect(setting) for setting in _settings_of(task) if setting.value)
+        # The defaults are part of every run, and never hold one back.
+        return not any(
+            self._is_suspect(factor) for factor in _factors_of(task) if not factor.is_defaults
+        )
 
     def checks_due(self) -> Iterator[Task]:
         """Yield the checks that try suspects alone; the defaults must have started first."""
@@ -53,7 +59,8 @@ class StartupTracker:
             check = self._checks[suspect]
             if check.number in self._results.by_task:
                 continue
-            if suspect.value is None or _Setting(suspect.choices_index, None) in self._started:
+            defaults = _Factor(suspect.choices_index, value=None)
+            if suspect.is_defaults or defaults in self._in_started_run:
                 yield check
 
     def dropped(self, choices_index: int) -> Iterator[tuple[OptionValue | None, TaskResult]]:
@@ -63,15 +70,15 @@ class StartupTracker:
             if suspect.choices_index == choices_index and result is not None:
                 yield suspect.value, result
 
-    def _suspects(self) -> list[_Setting]:
-        return list(filter(self._is_suspect, self._failed))
+    def _suspects(self) -> list[_Factor]:
+        return list(filter(self._is_suspect, self._in_failed_run))
 
-    def _is_suspect(self, setting: _Setting) -> bool:
-        return setting in self._failed and setting not in self._started
+    def _is_suspect(self, factor: _Factor) -> bool:
+        return factor in self._in_failed_run and factor not in self._in_started_run
 
 
-def _settings_of(task: Task) -> list[_Setting]:
+def _factors_of(task: Task) -> list[_Factor]:
     """Return all that may keep a random run from starting: the defaults, and then its values."""
     if not task.is_random:
         return []
-    return [_Setting(task.choices_index, value) for value in (None, *startup_values(task.sampled))]
+    return [_Factor(task.choices_index, value) for value in (None, *startup_values(task.sampled))]

@@ -28,10 +28,10 @@ class TimeShares:
         for task in tasks:
             queues[task.matrix].append(task)
         while queues:
-            number = min(queues, key=lambda matrix: self._rank(queues[matrix][0]))
-            yield queues[number].popleft()
-            if not queues[number]:
-                del queues[number]
+            matrix_index = min(queues, key=lambda matrix: self._rank(queues[matrix][0]))
+            yield queues[matrix_index].popleft()
+            if not queues[matrix_index]:
+                del queues[matrix_index]
 
     def on_start(self, task: Task) -> None:
         # The retries of earlier failures run first.  If their time counted, their matrix would then
@@ -49,20 +49,21 @@ class TimeShares:
         """Return the seconds per share that the task's world, and its matrix, have had."""
         own = self._matrices[task.matrix]
         shares = {
-            number: matrix.share
-            for number, matrix in enumerate(self._matrices)
+            matrix_index: matrix.share
+            for matrix_index, matrix in enumerate(self._matrices)
             if matrix.world == own.world
         }
         world_load = sum(map(self._spent_s, shares)) / sum(shares.values())
 
-        # Half of the run counts in advance, so that a small share does not delay the first runs.
+        # At the start, all matrices have had 0 s.  Counting half of the next run lets large shares
+        # and short runs go first, so that a long run of a small share does not hold them up.
         own_load = (self._spent_s(task.matrix) + self._expected_s(task) / 2) / own.share
         return world_load, own_load
 
-    def _spent_s(self, number: int) -> float:
+    def _spent_s(self, matrix_index: int) -> float:
         """Return the seconds that a matrix has had, with the whole of its runs under way."""
-        running = (task for task in self._running.values() if task.matrix == number)
-        return self._measured_s[number] + sum(map(self._expected_s, running))
+        running = (task for task in self._running.values() if task.matrix == matrix_index)
+        return self._measured_s[matrix_index] + sum(map(self._expected_s, running))
 
     def _expected_s(self, task: Task) -> float:
         count = self._measured_count[task.matrix]

@@ -37,7 +37,7 @@ DEFAULT: Final = "(default)"
 NO_FAULTS: Final = "none"
 LONG_TIMEOUT_MS: Final = FaultTiming().duration_max_ns // MS + 3000
 """A client that waits this long hears what a node answers when a fault is over."""
-_NEVER_TYPED: Final = ((AT_ONCE, "1"), (AT_EVENTS, "no"), (AT_LEADER, "no"), (CLIENTS, "pinned"))
+_DEFAULT_VALUES: Final = ((AT_ONCE, "1"), (AT_EVENTS, "no"), (AT_LEADER, "no"), (CLIENTS, "pinned"))
 """A run has these values unless it is told otherwise."""
 
 
@@ -58,7 +58,7 @@ class Choices(Struct, frozen=True, kw_only=True):
             than the usual number.
         knows_leader: True if the system can say which node leads.
         left_out: What is never tried, by the reason for that.
-        forbidden: The kinds of faults among that which this machine does not allow.
+        forbidden: Those kinds of faults in ``left_out`` that this machine does not allow.
     """
 
     matrix: int = 0
@@ -96,7 +96,7 @@ def startup_values(sampled: Mapping[str, str]) -> list[OptionValue]:
 
 
 def startup_checks(choices: Choices) -> Iterator[dict[str, str]]:
-    """Yield the values of a short run without any of those, and then of one with each alone."""
+    """Yield the values of short runs: the defaults, then each of the ``startup_values`` alone."""
     baseline = {TIME: "2"}
     if FAULTS in choices.values:
         baseline[FAULTS] = NO_FAULTS
@@ -105,6 +105,7 @@ def startup_checks(choices: Choices) -> Iterator[dict[str, str]]:
     for name, texts in choices.values.items():
         for text in texts:
             if startup_values({name: text}):
+                # ``StartupTracker`` expects the value that is tried last.
                 yield _compatible_workload(choices, (name, text)) | baseline | {name: text}
 
 
@@ -121,7 +122,7 @@ def to_raw_options(fixed: Mapping[str, Any], sampled: Mapping[str, str]) -> dict
     lists = {name: pairs_in(fixed.get(name)) for name in ("set", "machine", "option")}
     scalars: dict[str, Any] = {}
     for name, text in sampled.items():
-        if text == DEFAULT or (name, text) in _NEVER_TYPED:
+        if text == DEFAULT or (name, text) in _DEFAULT_VALUES:
             continue
         if name.startswith((SETTING_PREFIX, MACHINE_PREFIX)):
             option, setting = name.split(" ", 1)
@@ -131,7 +132,7 @@ def to_raw_options(fixed: Mapping[str, Any], sampled: Mapping[str, str]) -> dict
         elif name in (WORKLOAD, FAULTS, TIMEOUT):
             scalars[name] = text
         elif name in (AT_EVENTS, AT_LEADER):
-            scalars[name] = True
+            scalars[name] = text == "yes"
         else:
             scalars[name] = int(text)
 
