@@ -45,7 +45,7 @@ from hearsay.worlds.world_choice import simulated_system
 __all__ = ["schedules"]
 
 TICK_NS: Final = 100 * MS
-"""Times are multiples of this; with finer ones, shrinking would take many more runs."""
+"""Times are multiples of this; with finer ones, shrinking would take many more runs; a guess."""
 
 
 def schedules(

@@ -26,7 +26,10 @@ if TYPE_CHECKING:
     import networkx as nx
 
 EMBEDDED_OPS_MAX: Final = 20_000
-"""A notebook shows the report of a history of at most this many operations, and stores it."""
+"""A notebook shows the report of a history of at most this many operations, and stores it.
+
+The value is a guess.
+"""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True, repr=False, eq=False)

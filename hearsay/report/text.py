@@ -42,14 +42,15 @@ COLOURS: Final = {"valid": "green", "invalid": "red", "inconclusive": "yellow"}
 
 _FAULTS_MAX: Final = 10
 _REASONS_MAX: Final = 3
-_DETAILS_MAX: Final = 12
-_PROOF_MAX: Final = 40
-_EVIDENCE_MAX: Final = 12
+_DETAIL_LINES_MAX: Final = 12
+_PROOF_STEPS_MAX: Final = 40
+_EVIDENCE_OPS_MAX: Final = 12
 _EVIDENCE_FIRST: Final = 2
 """A proof that is cut still shows this many of its first operations."""
-_WIDTH_MAX: Final = 240
-_LINE_CHARS_MAX: Final = 1_000
+_SUMMARY_CHARS_MAX: Final = 240
+_DETAIL_CHARS_MAX: Final = 1_000
 """No sentence of ours is this long, but a value in it or a line of a log may be."""
+_KEPT_TAIL_CHARS: Final = 55
 _LOGS_CAPTION: Final = "The two logs, with the term and the contents of each entry:"
 
 _METRICS_WIDTH: Final = 80
@@ -63,7 +64,7 @@ def reason_lines(reasons: Sequence[Reason]) -> Iterator[str]:
     for outcome in ("failed", "unknown"):
         matching = [reason for reason in reasons if reason.outcome == outcome]
         for reason in matching[:_REASONS_MAX]:
-            yield f"  {reason.count:,} {outcome}: {shorten(reason.text, _WIDTH_MAX)}"
+            yield f"  {reason.count:,} {outcome}: {shorten(reason.text, _SUMMARY_CHARS_MAX)}"
         if rest := sum(reason.count for reason in matching[_REASONS_MAX:]):
             yield f"  {rest:,} {outcome} for other reasons"
 
@@ -75,7 +76,9 @@ def ineffective_fault_lines(events: Sequence[Event]) -> Iterator[str]:
         for fault in fault_outcomes(events)
         if fault.has_begun and fault.took_effect is False
     ]
-    yield from (shorten(description, _WIDTH_MAX) for description in ineffective[:_FAULTS_MAX])
+    yield from (
+        shorten(description, _SUMMARY_CHARS_MAX) for description in ineffective[:_FAULTS_MAX]
+    )
     if len(ineffective) > _FAULTS_MAX:
         yield f"{format_count(len(ineffective) - _FAULTS_MAX, 'more fault')} had no effect"
 
@@ -108,12 +111,12 @@ def failure_lines(
         return [] if is_user_error(overall) else list(explanation_lines(verdicts, history))
 
     failure = failure_of(overall)
-    lines = list(_proof_lines(failure.headline, history, _SUMMARY_LINES))
+    lines = list(_short_anomaly_lines(failure.headline, history, _SUMMARY_LINES))
     # The proof is cut if it would have other lines with more room.
-    is_truncated = lines != list(_proof_lines(failure.headline, history, _PROOF_MAX))
+    is_proof_cut = lines != list(_short_anomaly_lines(failure.headline, history, _PROOF_STEPS_MAX))
     if invariant := failure.invariant:
         lines.append(f"  Broken invariant: {printable(as_sentence(headline_of(invariant)))}")
-        lines += _log_lines(invariant)
+        lines += _two_logs_lines(invariant)
     lines += _cause_lines(
         failure.rule_breaker, failure.diagnosis, failure.cause.candidates, failure.headline.hint
     )
@@ -121,16 +124,18 @@ def failure_lines(
     others = filter(None, (*map(headline_of, failure.told_in_full), failure.summary_of_rest))
     lines += (_elide_middle(f"  Also: {printable(as_sentence(text))}") for text in others)
     # The other anomalies may break weaker isolation levels than the headline does.
-    if failure.others and failure.headline.has_legend and overall.note:
+    is_about_isolation = failure.headline.has_legend
+    if failure.others and is_about_isolation and overall.note:
         lines.append(f"  In all, {printable(overall.note)}.")
 
-    is_abridged = failure.diagnosis != diagnosis_of(failure.headline)
-    if explain and (overall.anomalies[1:] or is_truncated or is_abridged):
+    is_diagnosis_cut = failure.diagnosis != diagnosis_of(failure.headline)
+    has_more_anomalies = len(overall.anomalies) > 1
+    if explain and (has_more_anomalies or is_proof_cut or is_diagnosis_cut):
         lines.append(f"more    {explain}")
     return lines
 
 
-def _proof_lines(anomaly: Anomaly, history: History, shown_max: int) -> Iterator[str]:
+def _short_anomaly_lines(anomaly: Anomaly, history: History, shown_max: int) -> Iterator[str]:
     if anomaly.why:
         yield f"  {printable(as_sentence(anomaly.why))}"
     if anomaly.has_legend:
@@ -142,15 +147,16 @@ def _proof_lines(anomaly: Anomaly, history: History, shown_max: int) -> Iterator
         yield f"  {caption_of(anomaly)}:"
         yield from _evidence_lines(anomaly, history, shown_max)
     elif anomaly.logs is not None:
-        yield from _log_lines(anomaly)
+        yield from _two_logs_lines(anomaly)
     elif anomaly.details:
         yield "  The evidence:"
         yield from map(_indented, _excerpt(anomaly.details, shown_max))
     elif anomaly.headline and anomaly.explanation != anomaly.why:
+        # It was not printed yet, either as ``why`` or in place of a missing headline.
         yield f"  {printable(as_sentence(anomaly.explanation))}"
 
 
-def _log_lines(anomaly: Anomaly) -> Iterator[str]:
+def _two_logs_lines(anomaly: Anomaly) -> Iterator[str]:
     if anomaly.logs is not None:
         yield f"  {_LOGS_CAPTION}"
         yield from map(_indented, log_diff_lines(anomaly.logs))
@@ -169,7 +175,7 @@ def _cause_lines(
 
 
 def _indented(line: str) -> str:
-    return _elide_middle(f"    {printable(line)}", _LINE_CHARS_MAX)
+    return _elide_middle(f"    {printable(line)}", _DETAIL_CHARS_MAX)
 
 
 def explanation_lines(verdicts: Mapping[str, Verdict], history: History) -> Iterator[str]:
@@ -235,7 +241,7 @@ def describe_scope(verdict: Verdict) -> list[str]:
 
 def _invalid_lines(verdicts: Mapping[str, Verdict], history: History) -> Iterator[str]:
     for signature, (first, *others) in by_signature(verdicts).items():
-        yield from _anomaly_lines(signature.checker, first, history)
+        yield from _full_anomaly_lines(signature.checker, first, history)
         if others:
             yield f"  And {len(others):,} more like it (--json prints their evidence):"
         summaries = dict.fromkeys(headline_of(other) for other in others)
@@ -243,20 +249,21 @@ def _invalid_lines(verdicts: Mapping[str, Verdict], history: History) -> Iterato
             yield _elide_middle(f"    {summary}")
 
 
-def _anomaly_lines(checker: str, anomaly: Anomaly, history: History) -> Iterator[str]:
+def _full_anomaly_lines(checker: str, anomaly: Anomaly, history: History) -> Iterator[str]:
     source = anomaly.source and f" ({anomaly.source})"
     yield f"{name_of_kind(anomaly.kind)}{source}, found by the checker {checker!r}:"
     yield f"  {anomaly.explanation}"
     yield f"  (the signature: {signature_of(checker, anomaly)})"
-    if anomaly.evidence and not anomaly.has_legend:
+    details_are_proof = anomaly.has_legend
+    if anomaly.evidence and not details_are_proof:
         yield f"  {caption_of(anomaly)}:"
         yield from _evidence_lines(anomaly, history)
-    yield from _log_lines(anomaly)
+    yield from _two_logs_lines(anomaly)
     yield from _cause_lines(anomaly, diagnosis_of(anomaly), anomaly.candidates, anomaly.hint)
     if anomaly.details:
-        yield f"  {caption_of(anomaly)}:" if anomaly.has_legend else "  Details:"
+        yield f"  {caption_of(anomaly)}:" if details_are_proof else "  Details:"
     # A truncated proof proves nothing.
-    details_max = _PROOF_MAX if anomaly.has_legend else _DETAILS_MAX
+    details_max = _PROOF_STEPS_MAX if details_are_proof else _DETAIL_LINES_MAX
     yield from map(_indented, _excerpt(anomaly.details, details_max))
 
 
@@ -271,7 +278,9 @@ def _excerpt(details: Sequence[str], shown_max: int) -> Iterator[str]:
     indexes = range(len(details))
     kept = {*indexes[:half], *indexes[-half:]}
     if fatal:
-        kept.update([position for position in indexes if fatal in details[position]][-1:])
+        matching = [position for position in indexes if fatal in details[position]]
+        if matching:
+            kept.add(matching[-1])
 
     for is_kept, group in groupby(indexes, kept.__contains__):
         lines = [details[position] for position in group]
@@ -282,7 +291,7 @@ def _excerpt(details: Sequence[str], shown_max: int) -> Iterator[str]:
 
 
 def _evidence_lines(
-    anomaly: Anomaly, history: History, shown_max: int = _EVIDENCE_MAX
+    anomaly: Anomaly, history: History, shown_max: int = _EVIDENCE_OPS_MAX
 ) -> Iterator[str]:
     """Yield the operations that prove an anomaly; if there are many, omit the middle ones."""
     ops = [history.op(index) for index in anomaly.evidence]
@@ -297,11 +306,11 @@ def _evidence_lines(
         yield _elide_middle(line) + printable(describe_extra(op))
 
 
-def _elide_middle(line: str, width_max: int = _WIDTH_MAX) -> str:
+def _elide_middle(line: str, width_max: int = _SUMMARY_CHARS_MAX) -> str:
     """Cut the middle out of a long line; keep the end, where an operation's times are printed."""
     if len(line) <= width_max:
         return line
-    end = min(55, width_max // 2)
+    tail_chars = min(_KEPT_TAIL_CHARS, width_max // 2)
     # Do not cut inside a number: the remaining digits would look like a different number.
-    first = line[: width_max - end - len(" ... ")].rstrip(digits)
-    return f"{first.rstrip()} ... {line[-end:].lstrip(digits).lstrip(', ')}"
+    head = line[: width_max - tail_chars - len(" ... ")].rstrip(digits)
+    return f"{head.rstrip()} ... {line[-tail_chars:].lstrip(digits).lstrip(', ')}"

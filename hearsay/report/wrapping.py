@@ -19,21 +19,25 @@ from rich.cells import cell_len
 
 _PROGRAM: Final = r"(?:hearsay|uv|sudo) [a-z]|(?:pip|apt|apt-get) install|(?:sysctl|nox|git add) -"
 _ARGUMENT: Final = r"""(?:'[^']*'|"[^"]*"|\S)+"""
+_COMMAND_START: Final = rf"(?:^|(?<=[ :|] ))(?={_PROGRAM})"
+"""A command begins a line, or follows a label, a colon or a pipe."""
+_GAP_IN_COMMAND: Final = r"(?:(?<!\w[.,;]) (?!\()| (?=-))"
+"""A space, unless it ends a clause ("word, ") or precedes "("; but always one before an option."""
 _UNBREAKABLE: Final = re.compile(
-    rf"""
-    # A command follows a label, a colon or a pipe. It ends with the line or with its clause.
-    (?P<command>(?:^|(?<=[ :|][ ]))(?=(?-x:{_PROGRAM})){_ARGUMENT}
-        (?:(?:(?<!\w[.,;])[ ](?!\()|[ ](?=-)){_ARGUMENT})*)
-    | \(?(?P<quote>['`])(?=(?-x:{_PROGRAM})|--).*?(?P=quote)\S*
-    # A path may have spaces: /home/me/my runs/latest
-    | (?:(?=\S*/)|(?<=[ ][ ]))\S++(?<=\w)(?:(?:[ ]\w+){{0,2}}[ ]\w[^\s/]*/\S*)+
-    # These read badly in two rows: (2 more), --seed 7, 1.5 s
-    | \([^()]{{1,16}}\)\S* | --[\w-]+[ ]\w\S* | \S+(?:[ ](?:s|ms)\b\S*)?
-    """,
-    re.VERBOSE,
+    rf"(?P<command>{_COMMAND_START}{_ARGUMENT}(?:{_GAP_IN_COMMAND}{_ARGUMENT})*)"
+    # A quoted command or option: 'hearsay log', `--seed 7`
+    rf"|\(?(?P<quote>['`])(?={_PROGRAM}|--).*?(?P=quote)\S*"
+    # A path with spaces: /home/me/my runs/latest.  Its first word has a slash or follows a label.
+    # Then come groups of up to three words, of which the last has a slash.
+    r"|(?:(?=\S*/)|(?<=  ))\S++(?<=\w)(?:(?: \w+){0,2} \w[^\s/]*/\S*)+"
+    r"|\([^()]{1,16}\)\S*"  # A short remark: (2 more)
+    r"|--[\w-]+ \w\S*"  # An option with its value: --seed 7
+    r"|\S+(?: (?:s|ms)\b\S*)?"  # Any other word, with its unit: 1.5 s
 )
-_OPTIONS: Final = re.compile(rf"(?:hearsay |--?[\w-]+ (?!--))?{_ARGUMENT}")
+_COMMAND_PART: Final = re.compile(rf"(?:hearsay |--?[\w-]+ (?!--))?{_ARGUMENT}")
+"""Matches "hearsay run", "--seed 7" or a lone argument."""
 _LABEL: Final = re.compile(r".*\S  +")
+"""Matches text before two or more spaces: "repeat  "."""
 _CONTINUATION: Final = " \\"
 
 
@@ -73,15 +77,17 @@ def wrap(line: str, width: int, indent: int | None = None) -> list[str]:
         fits = cell_len(rows[-1] + gap) + needed <= width
         # A label stays with a command, and with what is too long for any row.
         follows_label = label is not None and start == label.end()
-        stays_with_label = needed != cell_len(text) or needed > width
+        is_in_long_command = needed != cell_len(text)  # See ``_Token.needed``.
+        stays_with_label = is_in_long_command or needed > width
         if is_first or fits or (follows_label and stays_with_label):
             rows[-1] += gap + text
         else:
             rows[-1] += row_ending
             # A long word or path gets a smaller indent, if it then fits.
             indent_max = width - cell_len(text)
-            needs_less = 0 <= indent_max < indent and not row_ending
-            rows.append(" " * (indent_max if needs_less else indent) + text)
+            continues_command = bool(row_ending)
+            fits_with_less_indent = 0 <= indent_max < indent and not continues_command
+            rows.append(" " * (indent_max if fits_with_less_indent else indent) + text)
         consumed = end
     return rows
 
@@ -94,7 +100,7 @@ def _tokens(line: str, width: int) -> Iterator[_Token]:
             yield _Token(*unit.span(), needed=size)
             continue
 
-        first, *options = _OPTIONS.finditer(line, *unit.span())
+        first, *options = _COMMAND_PART.finditer(line, *unit.span())
         yield _Token(*first.span(), needed=size)  # It begins a row of its own.
         for option in options:
             reserve = len(_CONTINUATION) if option.end() < unit.end() else 0

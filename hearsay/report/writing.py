@@ -14,7 +14,7 @@ from hearsay.analysis.inspector import call_inspector
 from hearsay.analysis.stored_run import Analysis
 from hearsay.base.errors import BadInput, ReportError
 from hearsay.base.files import read_json, wrap_os_errors, write_atomically
-from hearsay.base.units import SECOND
+from hearsay.base.units import SECOND, Nanos
 from hearsay.base.user_errors import UserCodeFailed
 from hearsay.checker.liveness.stalls import STALLS
 from hearsay.checker.verdicts.failure import failure_of
@@ -41,6 +41,7 @@ FOCUS_TIMES_MAX: Final = 8
 """The report shows network messages only near certain moments, and picks at most this many.
 
 These are the moments of violations or, in a run without violations, of faults.
+The value is a guess.
 """
 
 _STALL_LINES: Final = 4
@@ -85,7 +86,8 @@ def store_verdict(store: RunStore, run: RunDirectory, analysis: Analysis) -> Sto
 
 def render_run(run: RunDirectory, analysis: Analysis) -> str:
     """Return the report that ``store_verdict`` would write; raise ``ReportError`` if that fails."""
-    return _render_page(run, *_inspect(run, analysis))
+    analysis, messages, routes = _inspect(run, analysis)
+    return _render_page(run, analysis, messages, routes)
 
 
 def _inspect(run: RunDirectory, analysis: Analysis) -> tuple[Analysis, Messages, Mapping[int, str]]:
@@ -128,7 +130,8 @@ def _with_logs_of_stalls(run: RunDirectory, analysis: Analysis) -> Analysis:
     logs = NodeLogs(run.logs(), observations, analysis.record.clock_origin_ns)
 
     def with_logs(stall: Anomaly) -> Anomaly:
-        lines = logs.lines((stall.since or 0) - SECOND // 2, (stall.at or 0) + SECOND // 2)
+        margin_ns = SECOND // 2  # A guess.
+        lines = logs.lines((stall.since or 0) - margin_ns, (stall.at or 0) + margin_ns)
         del lines[_STALL_LINES:-_STALL_LINES]
         formatted = (f"{format_seconds(line.at)} {line.who}: {line.text}" for line in lines)
         return replace(stall, details=(*stall.details, *formatted))
@@ -169,14 +172,16 @@ def _render_page(
         observations=observations,
     )
 
-    # The page has only the lines of the logs that are near a violation, a fault or this interval.
+    # The page has only the lines of the logs that are near a violation, a fault or the
+    # interval that a bisection has found.
     logs = NodeLogs(run.logs(), observations, record.clock_origin_ns)
     fault_times = [at for fault in history.faults for at in (fault.began, fault.ended)]
     fault_times += [event.time for event in events if isinstance(event, NodeDied)]
+    if not fault_times:
+        fault_times = [Nanos(0)]  # Show how the run began.
     bisection, bisection_narrative = _bisection(run, analysis)
     interval_ns = bisection.interval_ns() if bisection else None
-    # A run without faults shows the lines from its beginning instead.
-    excerpt = logs.around(_violation_times_ns(analysis), fault_times or [0], interval_ns or ())
+    excerpt = logs.around(_violation_times_ns(analysis), fault_times, interval_ns or ())
 
     return render(
         ReportData(
@@ -245,16 +250,14 @@ def messages_of(analysis: Analysis) -> Messages:
     Raises:
         UserCodeFailed: The system's inspector has a bug.
     """
-    times_ns = _violation_times_ns(analysis) or dict.fromkeys(
-        fault.began for fault in analysis.history.faults
-    )
-    return call_inspector(
-        analysis.inspector.messages, list(times_ns)[:FOCUS_TIMES_MAX], returns=Messages
-    )
+    times_ns = _violation_times_ns(analysis)
+    if not times_ns:
+        times_ns = list(dict.fromkeys(fault.began for fault in analysis.history.faults))
+    return call_inspector(analysis.inspector.messages, times_ns[:FOCUS_TIMES_MAX], returns=Messages)
 
 
 def _violation_times_ns(analysis: Analysis) -> list[int]:
-    """Return the first few moments at which violations showed, or else began."""
+    """Return the first few moments at which violations showed, and then at which they began."""
     verdict = analysis.verdict
     if not isinstance(verdict, Invalid):
         return []

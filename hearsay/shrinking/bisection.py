@@ -2,8 +2,10 @@
 
 The share of failing continuations is taken to rise over time.  Two binary searches find the last
 time at which at most half of them fail, and the first at which all do.  Runs are expensive, so a
-search steps by a single continuation, and spends more only on the time at which it ends.  If these
-refute that time, the search goes on.  A share that rises slowly thus gives a wide interval::
+search steps by one continuation for each job, and spends more only on the time at which it ends.
+If these refute that time, the search goes on.
+
+A share that rises slowly thus gives a wide interval::
 
     time      2.0   4.0   4.5   4.55  4.8   5.0   5.05  6.0
     failing   0/1   0/1   1/4   1/1   3/4   2/3   8/8   1/1
@@ -24,13 +26,15 @@ from hearsay.checker.verdicts.verdict import Inconclusive, Verdict
 from hearsay.histories.text.formatting import format_seconds
 
 RESOLUTION_NS: Final = 50 * MS
-"""The search does not divide an interval that is this short."""
+"""The search does not divide an interval that is this short; a guess."""
 CONTINUATIONS_AT_BEGIN: Final = 4
-"""The number of continuations that must confirm the beginning of the interval."""
+"""The number of continuations that must confirm the beginning of the interval; a guess."""
 CONTINUATIONS_AT_END: Final = 8
-"""If only half of all continuations fail, the probability that 8 in a row fail is 0.4 %."""
+"""The number that must confirm its end.  If only half fail, 8 in a row do with 0.4 %."""
+PARALLEL_MAX: Final = 8
+"""With several jobs, at most this many continuations try a new time; a guess."""
 INCONCLUSIVE_MAX: Final = 8
-"""The search gives up at a time that has this many inconclusive continuations."""
+"""The search gives up at a time that has this many inconclusive continuations; a guess."""
 
 ContinuationOutcome: TypeAlias = Literal["failed", "passed", "inconclusive"]
 
@@ -50,8 +54,9 @@ def outcome_of(
 class BranchPoint(Struct, frozen=True):
     """The outcomes of the continuations that branch off at one time of the journal.
 
-    ``last_fault_ns`` is when the last of their faults began in the original.  That is after
-    ``at_ns`` if its injection was under way; an interval that ends here is extended to it.
+    ``last_fault_ns`` is when the last of their faults began in the original.  Suppose that a kill
+    was under way at ``at_ns`` = 5.00 s, and was journaled at 5.02 s.  The continuations have that
+    kill, so an interval that ends here is extended to 5.02 s.
     """
 
     at_ns: int
@@ -94,7 +99,7 @@ class Bisection(Struct, frozen=True, kw_only=True):
 
     @property
     def is_finished(self) -> bool:
-        return self._needed() is None
+        return self._missing_continuations() is None
 
     def with_outcome(
         self, at_ns: int, outcome: ContinuationOutcome, last_fault_ns: int = 0
@@ -113,7 +118,7 @@ class Bisection(Struct, frozen=True, kw_only=True):
 
     def next_branch(self) -> NextBranch | None:
         """Return the continuations to run next; ``None`` if the search has finished or given up."""
-        branch = self._needed()
+        branch = self._missing_continuations()
         if branch is None or self.point_at(branch.at_ns).inconclusive >= INCONCLUSIVE_MAX:
             return None
         return branch
@@ -121,7 +126,7 @@ class Bisection(Struct, frozen=True, kw_only=True):
     def interval_ns(self) -> tuple[int, int] | None:
         """Return when the failure became nearly certain; if that is unknown, see ``describe``."""
         begin, end = self._bounds()
-        if not self.is_finished or begin < 0 or end == len(self.points):
+        if not self.is_finished or begin is None or end is None:
             return None
         last = self.points[end]
         return self.points[begin].at_ns, max(last.at_ns, last.last_fault_ns)
@@ -129,11 +134,11 @@ class Bisection(Struct, frozen=True, kw_only=True):
     def describe(self) -> str:
         """Return the result as a sentence."""
         begin, end = self._bounds()
-        if (branch := self._needed()) is not None:
+        if (branch := self._missing_continuations()) is not None:
             return f"The bisection is incomplete: {self.point_at(branch.at_ns).describe()}."
-        if begin < 0:
+        if begin is None:
             return f"The failure needs no planned fault: {self.points[0].describe()}."
-        if (interval_ns := self.interval_ns()) is None:
+        if end is None or (interval_ns := self.interval_ns()) is None:
             return f"The failure was never certain: {self.points[-1].describe()}."
         first, last = self.points[begin], self.points[end]
         return (
@@ -142,34 +147,42 @@ class Bisection(Struct, frozen=True, kw_only=True):
             f" fail before, and {last.failed} of {last.decided} after."
         )
 
-    def _bounds(self) -> tuple[int, int]:
-        """Return the indices of the interval's ends so far; each may lie just beyond ``points``."""
-        # It begins at the last point where at most half fail, and ends after the last with a pass.
-        passing = {index: point for index, point in enumerate(self.points) if point.passed}
-        unlikely = [index for index, point in passing.items() if point.failed <= point.passed]
-        return max(unlikely, default=-1), max(passing, default=-1) + 1
+    def _bounds(self) -> tuple[int | None, int | None]:
+        """Return the indices at which the interval begins and ends so far.
 
-    def _needed(self) -> NextBranch | None:
+        It has no beginning if most continuations fail from the start, and no end if some pass even
+        at the last point.
+        """
+        # It begins at the last point where at most half fail, and ends after the last with a pass.
+        with_a_pass = {index: point for index, point in enumerate(self.points) if point.passed}
+        at_most_half_fail = [
+            index for index, point in with_a_pass.items() if point.failed <= point.passed
+        ]
+        end = max(with_a_pass, default=-1) + 1
+        return max(at_most_half_fail, default=None), end if end < len(self.points) else None
+
+    def _missing_continuations(self) -> NextBranch | None:
         """Return the continuations that the search still needs; ``None`` if it has finished."""
         for point in self.points:
-            if point.inconclusive and not point.decided:
-                return NextBranch(point.at_ns, CONTINUATIONS_AT_END)
+            if point.inconclusive and not point.decided:  # It has told us nothing yet.
+                return NextBranch(point.at_ns, PARALLEL_MAX)
 
         # First find where the interval begins, and then where it ends, if it has both ends.
         begin, end = self._bounds()
-        first = max(begin, 0)
+        first = 0 if begin is None else begin
         branch = self._halve_after(first) or self._confirm(first, CONTINUATIONS_AT_BEGIN)
-        # If ``begin`` is -1, most continuations fail from the start. If ``end`` lies beyond the
-        # points, some pass even at the last one. In both cases there is no end to look for.
-        if branch is not None or begin < 0 or end == len(self.points):
+        if branch is not None or begin is None or end is None:
             return branch
         return self._halve_after(end - 1) or self._confirm(end, CONTINUATIONS_AT_END)
 
     def _halve_after(self, index: int) -> NextBranch | None:
-        times_ns = [point.at_ns for point in self.points[index : index + 2]]
-        if times_ns[-1] - times_ns[0] <= RESOLUTION_NS:
+        if index + 1 == len(self.points):
             return None
-        return NextBranch(sum(times_ns) // 2 // MS * MS, CONTINUATIONS_AT_END)
+        left_ns, right_ns = self.points[index].at_ns, self.points[index + 1].at_ns
+        if right_ns - left_ns <= RESOLUTION_NS:
+            return None
+        middle_ns = (left_ns + right_ns) // 2
+        return NextBranch(middle_ns // MS * MS, PARALLEL_MAX)
 
     def _confirm(self, index: int, continuations: int) -> NextBranch | None:
         point = self.points[index]

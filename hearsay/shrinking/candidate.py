@@ -1,4 +1,7 @@
-"""A smaller version of a live run, and the reductions that derive it from a run that failed."""
+"""A smaller version of a live run, and the reductions that derive it from a run that failed.
+
+The times and the sizes of the reductions are guesses.
+"""
 
 from __future__ import annotations
 
@@ -34,6 +37,8 @@ IDLE_NS: Final = 3 * SECOND
 """When faults are dropped, the gaps that they leave are first closed to this length."""
 DURATION_MIN_NS: Final = 500 * MS
 """No gap and no fault is made shorter than this: the failure would depend on the machine."""
+_RUN_MIN_NS: Final = SECOND
+"""Closing gaps makes no run shorter than this."""
 MARGIN_NS: Final = 2 * SECOND
 """A run goes on for this long after the time at which the violation was seen."""
 ONE_BY_ONE_MAX: Final = 8
@@ -65,8 +70,7 @@ class Candidate:
     @property
     def severity(self) -> tuple[int, int]:
         """Return the number of faults, and of those among them that do more than a kill."""
-        # ``as_kill`` returns a fault only for one that kills and does more; not for a plain kill.
-        return len(self.steps), sum(as_kill(step.fault) is not None for step in self.steps)
+        return len(self.steps), sum(_does_more_than_kill(step.fault) for step in self.steps)
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -121,10 +125,9 @@ def until_violation(failed: Candidate, timing: ViolationTiming) -> Candidate:
         if step.at_ns > timing.seen_ns:
             continue
         left_ns = Nanos(end_ns - step.at_ns)
-        when = step.when and structs.replace(
-            step.when, within_ns=min(left_ns, step.when.within_ns or left_ns)
+        steps.append(
+            structs.replace(_limit_wait(step, left_ns), duration_ns=min(left_ns, step.duration_ns))
         )
-        steps.append(structs.replace(step, when=when, duration_ns=min(left_ns, step.duration_ns)))
     return replace(
         failed, steps=tuple(steps), time_ns=max([end_ns, *(step.end_ns for step in steps)])
     )
@@ -138,24 +141,28 @@ def _subsets(failed: Candidate, timing: ViolationTiming) -> Iterator[tuple[int, 
     def nearest(time_ns: int) -> list[int]:
         def distance(number: int) -> int:
             start_ns = began[number].time
-            return max(start_ns - time_ns, time_ns - start_ns - failed.steps[number].duration_ns, 0)
+            end_ns = start_ns + failed.steps[number].duration_ns
+            return max(start_ns - time_ns, time_ns - end_ns, 0)
 
         return sorted(before, key=distance)
 
-    likely, other = nearest(timing.seen_ns), nearest(timing.since_ns)
-    if timing.seen_ns > failed.time_ns:
-        likely, other = other, likely  # The final reads miss a write that was lost long before.
+    likely, less_likely = nearest(timing.seen_ns), nearest(timing.since_ns)
+    if _is_seen_in_final_reads(failed, timing):
+        # They miss a write that was lost long before.
+        likely, less_likely = less_likely, likely
 
     # First try the faults nearest to either end of the violation, and none at all.
-    subsets = [likely[:1], likely[:2], likely[:3], [], other[:1], likely[:5], other[:3]]
-    subsets += [likely[: len(before) // 2], [n for n in before if n <= max(likely[:3])], before]
+    subsets = [likely[:1], likely[:2], likely[:3], [], less_likely[:1], likely[:5], less_likely[:3]]
+    nearer_half = likely[: len(before) // 2]
+    up_to_likeliest = [number for number in before if number <= max(likely[:3])]
+    subsets += [nearer_half, up_to_likeliest, before]
 
     # Then try the faults of each kind by themselves.
     kinds = dict.fromkeys(began[number].kind for number in likely)
     subsets += [[number for number in before if began[number].kind == kind] for kind in kinds]
 
     # Then drop each half, quarter and eighth, as delta debugging does, and keep single faults.
-    for parts in (2, 4, ONE_BY_ONE_MAX):
+    for parts in (2, 4, 8):
         for part in range(parts):
             start, end = (len(before) * edge // parts for edge in (part, part + 1))
             subsets.append(before[:start] + before[end:])
@@ -176,22 +183,25 @@ def _keep_faults(
         for index, event in began.items()
         if has_random_target(steps[index].fault, event)
     }
-    targeted = {index: event for index, event in began.items() if not _hits_all(steps[index].fault)}
+    not_hitting_all = {
+        index: event for index, event in began.items() if not _hits_all(steps[index].fault)
+    }
 
     def truncate(chosen: Sequence[TimedFault]) -> Candidate:
         end_ns = max((step.end_ns for step in chosen), default=0)
         # A violation that showed only in the final reads, after ``time_ns``, will show in them
         # however early they come. So the run need only last until its proof begins.
-        seen_ns = timing.seen_ns if timing.seen_ns <= failed.time_ns else timing.since_ns
+        seen_ns = timing.since_ns if _is_seen_in_final_reads(failed, timing) else timing.seen_ns
         time_ns = min(failed.time_ns, _floor_to_100ms(max(end_ns, seen_ns) + MARGIN_NS))
         return replace(failed, steps=tuple(chosen), time_ns=max(time_ns, end_ns))
 
-    # The variants hit the same nodes sooner, the leader sooner, the same nodes at the planned
-    # times, and the same nodes at the times at which the triggers fired.
-    yield _close_gaps(truncate(pin_targets(steps, random_targets)), IDLE_NS)
-    yield _close_gaps(truncate([target_leader(step) for step in steps]), IDLE_NS)
-    yield truncate(pin_targets(steps, random_targets))
-    yield truncate(without_triggers(pin_targets(steps, targeted), began))
+    at_same_nodes = truncate(pin_targets(steps, random_targets))
+    at_leader = truncate([target_leader(step) for step in steps])
+    when_triggers_fired = truncate(without_triggers(pin_targets(steps, not_hitting_all), began))
+    yield _close_gaps(at_same_nodes, IDLE_NS)
+    yield _close_gaps(at_leader, IDLE_NS)
+    yield at_same_nodes
+    yield when_triggers_fired
 
 
 def _shorten_trigger(
@@ -201,8 +211,14 @@ def _shorten_trigger(
     if step.when is None:
         return step
     fired_ns = max(event.time for index, event in began.items() if steps[index] == step)
-    within_ns = _floor_to_100ms(max(0, fired_ns - step.at_ns) + MARGIN_NS)
-    within_ns = min(within_ns, step.when.within_ns or within_ns)
+    return _limit_wait(step, _floor_to_100ms(max(0, fired_ns - step.at_ns) + MARGIN_NS))
+
+
+def _limit_wait(step: TimedFault, wait_max_ns: Nanos) -> TimedFault:
+    """Let the trigger of ``step``, if it has one, give up after at most this long."""
+    if step.when is None:
+        return step
+    within_ns = min(wait_max_ns, step.when.within_ns) if step.when.within_ns else wait_max_ns
     return structs.replace(step, when=structs.replace(step.when, within_ns=within_ns))
 
 
@@ -257,7 +273,8 @@ def _close_gaps(candidate: Candidate, idle_ns: int) -> Candidate:
         saved_ns += max(0, step.at_ns - busy_ns - idle_ns)
         busy_ns = max(busy_ns, step.end_ns)
         steps.append(structs.replace(step, at_ns=Nanos(step.at_ns - saved_ns)))
-    end_ns = max(min(candidate.time_ns, busy_ns + idle_ns) - saved_ns, SECOND)
+    end_ns = min(candidate.time_ns, busy_ns + idle_ns) - saved_ns
+    end_ns = max(end_ns, _RUN_MIN_NS)
     return replace(candidate, steps=tuple(steps), time_ns=min(end_ns, candidate.time_ns))
 
 
@@ -271,25 +288,36 @@ def _with_nodes(candidate: Candidate, node_count: int) -> Candidate:
             named.update(dict.fromkeys(target.nodes))
         return target
 
-    def rename(target: Target) -> Target:
-        if not isinstance(target, Named):
-            return target
-        return Named(tuple(replacements.get(node, node) for node in target.nodes))
-
     for step in candidate.steps:
         retarget(step.fault, collect)  # Only to visit the targets; the result is the same fault.
     dropped = [node for node in named if node not in names]
     unused = [node for node in reversed(names) if node not in named]
     replacements = dict(zip(dropped, unused, strict=False))
 
+    def rename(target: Target) -> Target:
+        if not isinstance(target, Named):
+            return target
+        return Named(tuple(replacements.get(node, node) for node in target.nodes))
+
     steps = (structs.replace(step, fault=retarget(step.fault, rename)) for step in candidate.steps)
     return replace(candidate, steps=tuple(steps), node_count=node_count)
 
 
 def _needs_no_replicas(candidate: Candidate) -> bool:
-    """Return whether no fault counts on other nodes to keep what its own nodes lose."""
+    """Return whether the faults make sense with fewer than three nodes.
+
+    A partition or a pause loses no data, and a fault on all nodes leaves no replica anyway.
+    """
     faults = (step.fault for step in candidate.steps)
     return all(isinstance(fault, Partition | Pause) or _hits_all(fault) for fault in faults)
+
+
+def _does_more_than_kill(fault: Fault) -> bool:
+    return as_kill(fault) is not None
+
+
+def _is_seen_in_final_reads(failed: Candidate, timing: ViolationTiming) -> bool:
+    return timing.seen_ns > failed.time_ns
 
 
 def _hits_all(fault: Fault) -> bool:

@@ -27,6 +27,7 @@ from hearsay.shrinking.candidate import Candidate
 from hearsay.shrinking.search import TrialCounts
 from hearsay.store.project import source_file
 
+# These numbers are guesses.
 RUNS_MAX: Final = 30
 """The test asks for at most this many valid runs."""
 _MISS_PROBABILITY: Final = 0.01
@@ -99,8 +100,8 @@ def pytest_file(
 ) -> str:
     """Return a test that fails while the bug exists, and that may be moved anywhere.
 
-    It names the user's files relative to ``folder``, so it works in another checkout, too.  If it
-    ``is_local`` on this machine, perhaps outside the project, it also knows where ``folder`` is.
+    It names the user's files relative to ``folder``, so it works in another checkout, too.  With
+    ``is_local``, it also has the absolute path, as a last resort: it may lie outside the project.
 
     Raises:
         BadInput: The system cannot be loaded with these options.
@@ -109,22 +110,14 @@ def pytest_file(
         folder = Path.cwd()
     runs = min(RUNS_MAX, runs_needed(counts))
     given = dict(_run_kwargs(options, folder))
-    keywords = "".join(
+    options_source = "".join(
         f"    {name}={_python_expression(value, folder)},\n" for name, value in given.items()
     )
 
-    # The test finds the project's folder by looking for one of the user's files, the anchor.
-    code = (
-        source_file(name) for name in (given["system"], given["workload"]) if is_import_path(name)
-    )
-    files = (*code, *(text.removeprefix(f"{folder}/") for text in options.settings.values()))
-    anchor = next((file for file in files if _is_within(folder, file)), ".")
-
-    schedule = (
-        toml_schedule.write(candidate.schedule).replace("\\", "\\\\").replace('"""', r"\"" * 3)
-    )
+    anchor = _anchor_file(options, given, folder)
+    schedule = _escape_for_triple_quotes(toml_schedule.write(candidate.schedule))
     name = re.sub(r"[^a-z0-9]+", "_", anomaly.lower().partition(": ")[2])[:60].strip("_")
-    loop, machine = "for _ in range(2 * RUNS):", ""
+    loop, machine_argument = "for _ in range(2 * RUNS):", ""
     if options.deterministic:
         settings = asdict(machine_settings(options.machine, options.seed))
         seed = settings.pop("seed")
@@ -133,9 +126,9 @@ def pytest_file(
             f" run.\n    for seed in range({seed}, {seed} + 2 * RUNS):"
             f"\n        machine = dict({_literal(settings)}, seed=seed)"
         )
-        machine = ", machine=machine"
+        machine_argument = ", machine=machine"
     longer_s = math.ceil(options.time_s + max(_EXTRA_S, _EXTRA_CALLS / options.rate_hz))
-    fallback = f", Path({_literal(str(folder))})" if is_local else ""
+    local_folder_source = f", Path({_literal(str(folder))})" if is_local else ""
     return f'''"""Written by Hearsay: this test fails for as long as the bug exists.
 
 It starts real servers. To leave out such tests: pytest -m "not hearsay"
@@ -148,14 +141,14 @@ import pytest
 
 def project():
     """Return the folder to which the paths in OPTIONS are relative."""
-    folders = (*Path(__file__).resolve().parents, Path.cwd(){fallback})
+    folders = (*Path(__file__).resolve().parents, Path.cwd(){local_folder_source})
     return next((one for one in folders if (one / {_literal(anchor)}).exists()), Path.cwd())
 
 
 SIGNATURE = {_literal(anomaly)}
 RUNS = {runs}  # It showed in {counts.failures} of {format_count(counts.completed, "run")}.
 OPTIONS = dict(
-{keywords})
+{options_source})
 SCHEDULE = """\\
 {schedule}"""
 
@@ -167,10 +160,10 @@ def test_no_{name}_anomaly(hearsay_live, tmp_path, monkeypatch):
     schedule.write_text(SCHEDULE, encoding="utf-8")
     inconclusive, valid = None, 0
     {loop}
-        run = hearsay_live.judge(schedule=schedule{machine})
+        run = hearsay_live.judge(schedule=schedule{machine_argument})
         if not run and not run.anomalies:
             # A few calls can prove a violation, but a valid run needs more of them.
-            run = hearsay_live.judge(schedule=schedule{machine}, time={longer_s})
+            run = hearsay_live.judge(schedule=schedule{machine_argument}, time={longer_s})
         if run.anomalies:
             how = "as before" if SIGNATURE in run.signatures else "in another way than before"
             pytest.fail(f"{{run}}\\nIt fails {{how}} ({{SIGNATURE}}).", pytrace=False)
@@ -182,11 +175,25 @@ def test_no_{name}_anomaly(hearsay_live, tmp_path, monkeypatch):
 '''
 
 
+def _anchor_file(options: RunOptions, given: dict[str, Any], folder: Path) -> str:
+    """Return one of the user's files, by which the test finds the project's folder."""
+    code = (
+        source_file(name) for name in (given["system"], given["workload"]) if is_import_path(name)
+    )
+    files = (*code, *(text.removeprefix(f"{folder}/") for text in options.settings.values()))
+    return next((file for file in files if _is_within(folder, file)), ".")
+
+
+def _escape_for_triple_quotes(text: str) -> str:
+    return text.replace("\\", "\\\\").replace('"""', r"\"" * 3)
+
+
 def _needs_current_directory(options: RunOptions) -> bool:
     """Return whether the system's module, or a setting, names a file from the current directory."""
     # Nobody can tell which settings are paths, so any that names an existing file counts as one.
     paths = [text for text in options.settings.values() if not text.startswith("/")]
-    if is_import_path(options.system) and ".py" not in options.system:
+    is_module = is_import_path(options.system) and ".py" not in options.system
+    if is_module:
         paths.append(source_file(options.system))
     return any(map(os.path.exists, paths))
 
@@ -195,7 +202,9 @@ def _run_kwargs(options: RunOptions, folder: Path) -> Iterator[tuple[str, Any]]:
     """Yield the arguments of ``hearsay.run``, but none that has the same default in any system."""
     import_path = options.workload_place
     # A workload that the system lists, as in "SYSTEM.workloads[bank]", needs only its name.
-    workload = options.workload if import_path is None or import_path.endswith("]") else import_path
+    workload = options.workload
+    if import_path is not None and not import_path.endswith("]"):
+        workload = import_path
     yield "system", options.system.removeprefix(f"{folder}/")
     yield "workload", options.workload_alias or workload.removeprefix(f"{folder}/")
     yield "nodes", options.nodes
@@ -204,9 +213,11 @@ def _run_kwargs(options: RunOptions, folder: Path) -> Iterator[tuple[str, Any]]:
     explicit = {"time", *explicit_options(options, system_for(options))}
     effective = without_ineffective(structs.asdict(options))
     for option in OPTIONS.values():
+        if option.name in ("system", "workload", "nodes", "faults", "machine"):
+            continue  # The test states these elsewhere.
         value = effective.get(option.field, option.default)
         is_set = value not in (option.default, {}) or option.name in explicit
-        if is_set and option.name not in ("system", "workload", "nodes", "faults", "machine"):
+        if is_set:
             name = option.plural if option.name == "option" else option.identifier
             yield name, f"{value}ms" if option.name == "timeout" else value
 

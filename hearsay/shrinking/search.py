@@ -32,6 +32,7 @@ from typing import Final, NamedTuple
 
 from hearsay.shrinking.candidate import KEEP, Candidate, Reduction, ViolationTiming, reductions
 
+# The numbers of this module are guesses.
 MEASUREMENTS: Final = 5
 """The number of fresh trials that measure how often the result fails."""
 TRIES_MAX: Final = 12
@@ -43,6 +44,12 @@ _FAILURES_TO_CONFIRM: Final = 3
 """A candidate that has failed this often is no longer repeated to rule out luck."""
 _MISS_PROBABILITY: Final = 0.1
 """The accepted chance of giving up a reduction that fails as often as its base candidate."""
+
+
+_MISSES_PER_REPETITION: Final = 3
+"""An unconfirmed base is repeated once for this many misses of its reductions."""
+_RANK_OFFSET: Final = 8
+"""This softens the ranking of reductions: rank 8 gets half as many trials as rank 0."""
 
 
 class LiveTrial(NamedTuple):
@@ -75,7 +82,7 @@ class _SearchNode:
     """A candidate, the reduction that first led to it, and what its trials have shown."""
 
     candidate: Candidate
-    faults: tuple[int, ...]
+    original_indices: tuple[int, ...]
     """The index that each of its faults had in the original."""
     parent: _SearchNode | None = None
     reduction: Reduction | None = None
@@ -94,17 +101,21 @@ class _SearchNode:
             node = node.parent
 
     @property
+    def depth(self) -> int:
+        return len(list(self.lineage()))
+
+    @property
     def is_reproducible(self) -> bool:
         """Return whether it fails often enough; fewer or milder faults are worth a lower rate."""
         if self.parent is None or self.seed is not None:
             return True
 
-        # The odds are passes for each failure.  Those of a milder candidate may be 3 times those of
-        # its parent, and those of any other 1.5 times.
-        odds = self.parent.counts.passes / (self.parent.counts.failures + 1)
+        # The odds are passes for each failure.  If the parent always fails, a milder candidate must
+        # fail in 1 of 6 runs, and any other in 1 of 2.
+        parent_odds = self.parent.counts.passes / (self.parent.counts.failures + 1)
         is_milder = self.candidate.severity < self.parent.candidate.severity
-        passes_max = max(5, 3 * odds) if is_milder else max(1, 1.5 * odds)
-        return self.counts.failures > 0 and self.counts.passes <= passes_max * self.counts.failures
+        odds_max = max(5, 3 * parent_odds) if is_milder else max(1, 1.5 * parent_odds)
+        return self.counts.failures > 0 and self.counts.passes <= odds_max * self.counts.failures
 
 
 class _Origin(NamedTuple):
@@ -141,7 +152,11 @@ class LiveSearch:
     @property
     def best(self) -> Candidate | None:
         """Return the result so far; ``None`` if no trial has failed yet."""
-        return self._result().candidate if self.total.failures else None
+        return self._result().candidate if self._has_failed_again else None
+
+    @property
+    def _has_failed_again(self) -> bool:
+        return self.total.failures > 0
 
     def counts_for(self, candidate: Candidate, *, is_fresh: bool) -> TrialCounts:
         """Return the counts of the trials that measured a candidate, or of all its trials."""
@@ -152,30 +167,32 @@ class LiveSearch:
 
         If ``measure_only``, the rest of the budget is needed to measure the result.
         """
-        if not self.total.failures and self._original.counts.started >= REPRODUCE_TRIES_MAX:
+        if not self._has_failed_again and self._original.counts.started >= REPRODUCE_TRIES_MAX:
             return None
 
         base = self._base()
         # Nobody can say that a failure did not come again unless the original was tried.
-        must_measure = self.total.failures or not self._original.counts.started
+        must_measure = self._has_failed_again or self._original.counts.started == 0
         reduction = None if measure_only and must_measure else self._next_reduction(base)
         if reduction is None:
             result = self._result()
-            is_measured = self.total.failures and result.measured.started >= MEASUREMENTS
+            is_measured = self._has_failed_again and result.measured.started >= MEASUREMENTS
             # A result with a seed is deterministic, and needs no measurement.
             is_done = is_measured or result.seed is not None
             return None if is_done else self._start_trial(result, is_measurement=True)
 
         # If its reductions keep passing, the base may have failed by luck (guarantee 1).
         is_unconfirmed = base.seed is None and base.counts.failures < _FAILURES_TO_CONFIRM
-        if is_unconfirmed and base.misses.total() >= 3 * max(1, base.counts.started):
+        if is_unconfirmed and base.misses.total() >= _MISSES_PER_REPETITION * max(
+            1, base.counts.started
+        ):
             return self._start_trial(base)
 
         variants = base.reductions[reduction]
         candidate = variants[_misses(base, reduction) % len(variants)]
         base.misses[reduction] += 1
-        faults = reduction.args if reduction.name == KEEP else base.faults
-        node = self._nodes.setdefault(candidate, _SearchNode(candidate, faults, base, reduction))
+        indices = reduction.args if reduction.name == KEEP else base.original_indices
+        node = self._nodes.setdefault(candidate, _SearchNode(candidate, indices, base, reduction))
         return self._start_trial(node, _Origin(base, reduction))
 
     def record(self, trial: LiveTrial, timing: ViolationTiming | None) -> None:
@@ -188,12 +205,13 @@ class LiveSearch:
             else:
                 counts.failures += 1
 
+        is_repetition = origin is None
         if timing is not None:
             node.seed = trial.seed
             self._expand(node, timing)
             if origin is not None and node.is_reproducible and node.parent is origin.base:
                 origin.base.misses[origin.reduction] -= 1  # ``propose`` counted a miss in advance.
-        elif origin is None and node.parent is not None and node.reduction is not None:
+        elif is_repetition and node.parent is not None and node.reduction is not None:
             # A repetition has passed, which counts against the reduction that led to this node.
             node.parent.misses[node.reduction] += 1
 
@@ -224,7 +242,7 @@ class LiveSearch:
             """Name the kept faults as the original does, so that descendants know the reduction."""
             if reduction.name != KEEP:
                 return reduction
-            return Reduction(KEEP, tuple(node.faults[index] for index in reduction.args))
+            return Reduction(KEEP, tuple(node.original_indices[index] for index in reduction.args))
 
         node.reductions = {
             canonical(reduction): possible
@@ -233,13 +251,17 @@ class LiveSearch:
         }
 
     def _base(self) -> _SearchNode:
-        """Return the candidate to go on from; a reduction may simplify it but keep its size."""
+        """Return the smallest reproducible candidate.
+
+        Of two of one size take the deeper: rounding a fault's delay simplifies it, but keeps the
+        size.
+        """
         reproducible = (node for node in self._nodes.values() if node.is_reproducible)
-        return min(reproducible, key=lambda node: (node.candidate.size, -len(list(node.lineage()))))
+        return min(reproducible, key=lambda node: (node.candidate.size, -node.depth))
 
     def _result(self) -> _SearchNode:
         base = self._base()
-        if base.counts.failures or not self.total.failures:
+        if base.counts.failures or not self._has_failed_again:
             return base
         # Only candidates that fail seldom have failed at all, so take the best of those.
         return max(
@@ -259,11 +281,11 @@ class LiveSearch:
             if not base.counts.failures and reduction.name != KEEP:
                 continue  # Until the failure has come again, only drop faults.
 
-            if len(variants[0].steps) < len(base.faults):
+            faults_dropped = len(base.original_indices) - len(variants[0].steps)
+            if faults_dropped > 0:
                 # A needless fault stays for good if dropping just that one is given up by bad luck.
                 # And perhaps only one of the variants can fail, so each gets its own tries.
-                is_last_chance = len(variants[0].steps) == len(base.faults) - 1
-                limit = tries * (1 + len(variants)) if is_last_chance else tries
+                limit = tries * (1 + len(variants)) if faults_dropped == 1 else tries
                 penalty = _superset_misses(base, reduction)
             elif variants[0].severity < base.candidate.severity:
                 limit, penalty = 2 * tries, 0  # A milder fault is worth as much as one fault less.
@@ -273,8 +295,7 @@ class LiveSearch:
 
             misses = _misses(base, reduction)
             if misses < max(limit, len(variants)):
-                # The offset softens the ranking: rank 8 gets half as many trials as rank 0.
-                costs[reduction] = (1 + misses + penalty / 2) * (rank + 8)
+                costs[reduction] = (1 + misses + penalty / 2) * (rank + _RANK_OFFSET)
         return min(costs, key=costs.__getitem__, default=None)
 
 
@@ -289,11 +310,15 @@ def _tries_needed(counts: TrialCounts) -> int:
 
 
 def _misses(base: _SearchNode, reduction: Reduction) -> int:
-    """Count a reduction's trials that did not fail, also on ancestors where it meant the same."""
+    """Count a reduction's trials that did not fail, also on ancestors where it meant the same.
+
+    A "keep" names faults by their original indices, so it means the same everywhere.  Other
+    reductions name them by position, which holds only while no fault was dropped.
+    """
     return sum(
         node.misses[reduction]
         for node in base.lineage()
-        if reduction.name == KEEP or node.faults == base.faults
+        if reduction.name == KEEP or node.original_indices == base.original_indices
     )
 
 
@@ -303,7 +328,7 @@ def _superset_misses(base: _SearchNode, reduction: Reduction) -> int:
     If keeping the faults 1, 2 and 3 has passed, keeping only 1 and 2 is less promising.  A superset
     with all faults of the base says nothing, since the base fails with those.
     """
-    kept, base_faults = set(reduction.args), set(base.faults)
+    kept, base_faults = set(reduction.args), set(base.original_indices)
     return sum(
         count
         for node in base.lineage()

@@ -10,7 +10,7 @@ from hearsay.base.errors import BadInput, BadOption
 from hearsay.base.spelling import not_one_of
 from hearsay.base.units import MS, Nanos
 from hearsay.checker.verdicts.signature import by_signature, signatures
-from hearsay.checker.verdicts.verdict import Verdict
+from hearsay.checker.verdicts.verdict import Anomaly, Verdict
 from hearsay.histories.cluster.event import Event, FaultBegan, Invoked, main_phase_start_ns
 from hearsay.histories.op import FOREVER
 from hearsay.shrinking.candidate import ViolationTiming
@@ -44,20 +44,19 @@ def target_signature(
 
 
 def violation_timing(
-    anomaly: str, verdicts: Mapping[str, Verdict], events: Sequence[Event]
+    signature: str, verdicts: Mapping[str, Verdict], events: Sequence[Event]
 ) -> ViolationTiming | None:
-    """Return when a run first showed the signature ``anomaly``; ``None`` if it did not."""
+    """Return when a run first showed the signature ``signature``; ``None`` if it did not."""
     by_name = {str(name): anomalies for name, anomalies in by_signature(verdicts).items()}
-    found = by_name.get(anomaly)
-    if not found:
+    anomalies = by_name.get(signature)
+    if not anomalies:
         return None
 
-    # A diagnosis may have moved ``at`` back to the cause; ``until`` is then when it became visible.
-    first = min(found, key=lambda shown: shown.until or shown.at or FOREVER)
-    seen_ns = first.until or first.at or FOREVER
-    invoked = [event.time for event in events if isinstance(event, Invoked)]
-    cited = (invoked[index] for index in first.evidence if index < len(invoked))
-    since_ns = min([first.since or seen_ns, first.at or seen_ns, *cited])
+    first = min(anomalies, key=_seen_ns)
+    seen_ns = _seen_ns(first)
+    invoked_ns_by_op = [event.time for event in events if isinstance(event, Invoked)]
+    cited_ns = (invoked_ns_by_op[op] for op in first.evidence if op < len(invoked_ns_by_op))
+    since_ns = min([first.since or seen_ns, first.at or seen_ns, *cited_ns])
 
     # The times of a schedule count from the start of the main phase.
     start_ns = main_phase_start_ns(events)
@@ -69,3 +68,8 @@ def violation_timing(
     return ViolationTiming(
         since_ns=since_ns - start_ns, seen_ns=max(0, seen_ns - start_ns), began=began
     )
+
+
+def _seen_ns(anomaly: Anomaly) -> int:
+    # A diagnosis may have moved ``at`` back to the cause; ``until`` is then when it became visible.
+    return anomaly.until or anomaly.at or FOREVER

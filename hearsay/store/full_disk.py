@@ -9,15 +9,16 @@ from pathlib import Path
 from typing import Final
 
 FULL_BYTES: Final = 1 << 20
-"""A disk with less free space than this counts as full, whatever the nodes have logged."""
+"""A disk with less free space than this counts as full, whatever the nodes have logged; a guess."""
 SCARCE_BYTES: Final = 4 << 30
 """A disk with less free space than this counts as full if a node has logged that it is.
 
 A node may have reserved a large file in vain and removed it again, which only its log shows.
+The value is a guess.
 """
 
 _TAIL_BYTES: Final = 16 << 10
-"""This much of the end of each log is searched for ``_ERRORS``."""
+"""This much of the end of each log is searched for ``_ERRORS``; a guess."""
 _ERRORS: Final = (
     *(os.strerror(code).lower().encode() for code in (errno.ENOSPC, errno.EDQUOT)),
     b"enospc",

@@ -35,14 +35,18 @@ VERDICTS: Final = ("valid", "invalid", "inconclusive", UNCHECKED, UNREADABLE)
 """The possible values of ``RunSummary.verdict``."""
 
 _RACY_NS: Final = 2_000_000_000
-"""A folder's mtime is not trusted if it is this recent: a second change may get the same mtime."""
+"""A folder's mtime is not trusted if it is this recent: a second change may get the same mtime.
+
+The value is a guess.
+"""
 
 _BLOCK_BYTES: Final = 512
 """The unit of ``st_blocks``, in bytes."""
 
 _BUSY_TIMEOUT_S: Final = 30.0
-"""The time to wait for another process that has locked the index."""
+"""The time to wait for another process that has locked the index; a guess."""
 _BATCH_SIZE: Final = 500
+"""The number of rows that are read before they are written; a guess."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -223,21 +227,22 @@ class RunIndex:
             raise EnvironmentFailure(f"{self._root / FILE_NAME}: {error}") from error
 
     def _sync_folders(self, now_ns: int) -> int:
-        known = dict(self._database.execute("select name, changed from folder"))
+        scanned_mtimes = dict(self._database.execute("select name, changed from folder"))
         on_disk = _folder_mtimes(self._root)
-        changed = 0
-        for name in known.keys() - on_disk.keys():
+        changed_rows = 0
+        for name in scanned_mtimes.keys() - on_disk.keys():
             self._database.execute("delete from folder where name = ?", (name,))
-            changed += self._delete(self._rows_of(name))
+            changed_rows += self._delete(self._rows_of(name))
 
         for name, mtime_ns in on_disk.items():
-            if known.get(name) != mtime_ns:
-                more, complete = self._sync_folder(name)
-                changed += more
-                if complete and mtime_ns < now_ns - _RACY_NS:
+            if scanned_mtimes.get(name) != mtime_ns:
+                rows_in_folder, is_complete = self._sync_folder(name)
+                changed_rows += rows_in_folder
+                is_mtime_settled = mtime_ns < now_ns - _RACY_NS
+                if is_complete and is_mtime_settled:
                     row = (name, mtime_ns)
                     self._database.execute("insert or replace into folder values (?, ?)", row)
-        return changed + self._sync_unchecked()
+        return changed_rows + self._sync_unchecked()
 
     def _sync_folder(self, folder: str) -> tuple[int, bool]:
         """Update the index to match the runs in ``folder``.
@@ -247,20 +252,23 @@ class RunIndex:
         """
         known = self._rows_of(folder)
         complete = True
-        fresh: list[str] = []
+        to_read: list[str] = []
         try:
             entries = list(os.scandir(self._root / folder))
         except (PermissionError, FileNotFoundError):  # It is lost+found, say, or was just deleted.
             entries, complete = [], False
         for entry in entries:
             name = f"{folder}/{entry.name}"
-            mtime_ns = known.pop(name, None)  # It is ``None`` if the run is not indexed yet.
-            if mtime_ns is None and not Path(entry.path, "run.json").is_file():
+            if name in known:
+                indexed_mtime_ns = known.pop(name)
+                if indexed_mtime_ns != _verdict_mtime_ns(entry.path):
+                    to_read.append(name)
+            elif Path(entry.path, "run.json").is_file():
+                to_read.append(name)
+            else:
                 complete = False
-            elif mtime_ns != _verdict_mtime_ns(entry.path):
-                fresh.append(name)
         # The rows that are left in ``known`` have no directory any more.
-        return self._delete(known) + self._upsert(fresh), complete
+        return self._delete(known) + self._upsert(to_read), complete
 
     def _sync_unchecked(self) -> int:
         """Update the rows of runs that have got a verdict since they were indexed; count them.
@@ -474,8 +482,8 @@ def _conditions(query: RunFilter) -> Iterator[_Condition]:
 def _system_condition(system: str) -> _Condition:
     # The slash and the colon mark both ends of the file in "path/FILE.py:NAME".
     name = f"/{system.lstrip('./')}"
-    has = "instr('/' || system || ':', ?)"
-    return _Condition(f"({has} or {has})", (f"{name}:", f"{name}.py:"))
+    contains_sql = "instr('/' || system || ':', ?)"
+    return _Condition(f"({contains_sql} or {contains_sql})", (f"{name}:", f"{name}.py:"))
 
 
 def _workload_condition(workload: str) -> _Condition:

@@ -1,8 +1,8 @@
 """Remember which runs this user has made on this machine, since only their code may be loaded.
 
 The list is in the user's home, where no download can put it.  Each line is a digest of a
-``run.json`` and of the files that it leads to.  So a run stays the user's own when it is moved, but
-not when ``run.json`` is edited, or when one of its names now leads to another file.
+``run.json`` and of the paths of the files that it leads to.  So a run stays the user's own when it
+is moved, but not when ``run.json`` is edited, or when one of its names now leads to another file.
 """
 
 from __future__ import annotations
@@ -18,9 +18,15 @@ from hearsay.base.loading import files_of
 from hearsay.store.record import RunRecord
 
 LIST_BYTES_MAX: Final = 4 << 20
-"""A list of this size, about 64,000 runs, replaces the previous one, and a new list begins."""
+"""A list of this size, about 64,000 runs, replaces the previous one, and a new list begins.
+
+The value is a guess.
+"""
 _IN_HEARSAY: Final = re.compile(r"hearsay(\.\w+)+(?<!\.py):\w+(\.workloads\[[\w-]+])?")
-"""An import path of Hearsay's own code, such as a workload that a bundled system lists."""
+"""An import path of Hearsay's own code, such as a workload that a bundled system lists.
+
+"hearsay.x.py:Y" is excluded, because it names a file in the current directory.
+"""
 
 
 def remember(file: Path, record: RunRecord) -> None:
@@ -31,7 +37,7 @@ def remember(file: Path, record: RunRecord) -> None:
         current, previous = _lists()
         current.parent.mkdir(mode=0o700, parents=True, exist_ok=True)
         with current.open("ab") as opened:  # Appends of concurrent runs do not mix.
-            opened.write(_line(file, record))
+            opened.write(_digest_line(file, record))
         if current.stat().st_size >= LIST_BYTES_MAX:
             current.replace(previous)
 
@@ -39,7 +45,7 @@ def remember(file: Path, record: RunRecord) -> None:
 def is_own(file: Path, record: RunRecord) -> bool:
     """Return whether ``remember`` has noted the ``record`` that was read from ``file``."""
     with suppress(OSError):
-        line = _line(file, record)
+        line = _digest_line(file, record)
         return any(path.exists() and line in path.read_bytes() for path in _lists())
     return False
 
@@ -53,8 +59,13 @@ def users_code(record: RunRecord) -> dict[str, str]:
     return {field: text for field, text in code.items() if text and not _IN_HEARSAY.fullmatch(text)}
 
 
-def _line(file: Path, record: RunRecord) -> bytes:
-    sources = (text.rpartition(":")[0] or text for text in users_code(record).values())
+def source_of(import_path: str) -> str:
+    """Return the file or the module: "db.py" for "db.py:Bank"."""
+    return import_path.rpartition(":")[0] or import_path
+
+
+def _digest_line(file: Path, record: RunRecord) -> bytes:
+    sources = map(source_of, users_code(record).values())
     files = [list(map(str, files_of(source))) for source in sources]
     return sha256(file.read_bytes() + repr(files).encode()).hexdigest().encode() + b"\n"
 

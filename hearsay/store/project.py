@@ -21,7 +21,7 @@ from msgspec import structs
 from hearsay.base.errors import BadInput
 from hearsay.base.loading import files_of
 from hearsay.options.system_table import SYSTEMS
-from hearsay.store.own_runs import is_own, users_code
+from hearsay.store.own_runs import is_own, source_of, users_code
 from hearsay.store.record import RunRecord
 from hearsay.store.store import RunDirectory
 
@@ -70,16 +70,20 @@ def resolve_for_looking(
     overrides = overrides or {}
     for field, text in users_code(record).items():
         if field not in overrides and not is_own(run.record, record):
-            # A path that ends in ".workloads[NAME]" leads into a system's file.
-            is_workload = field == "workload_place" and not text.endswith("]")
-            option = "--workload FILE.py:NAME" if is_workload else "--system FILE.py"
-            exists = files_of(text.rpartition(":")[0] or text)
-            reason = "Hearsay has no record that you made this run" if exists else "it is missing"
-            raise BadInput(
-                f"{run.record}: {field}: Hearsay does not load {text}, because {reason}; name your"
-                f" own file: {run.command('check')} {option}"
-            )
+            raise _untrusted_code_error(run, field, text)
     return replace(run, is_trusted=True, local_options=structs.replace(record.options, **overrides))
+
+
+def _untrusted_code_error(run: RunDirectory, field: str, text: str) -> BadInput:
+    # A path that ends in ".workloads[NAME]" leads into a system's file.
+    is_workload = field == "workload_place" and not text.endswith("]")
+    option = "--workload FILE.py:NAME" if is_workload else "--system FILE.py"
+    exists = bool(files_of(source_of(text)))
+    reason = "Hearsay has no record that you made this run" if exists else "it is missing"
+    return BadInput(
+        f"{run.record}: {field}: Hearsay does not load {text}, because {reason}; name your"
+        f" own file: {run.command('check')} {option}"
+    )
 
 
 def resolve_for_rerun(run: RunDirectory, overrides: Mapping[str, object]) -> RunDirectory:
@@ -111,26 +115,28 @@ def find_relocation(run: RunDirectory) -> Relocation:
     Raises:
         BadInput: ``run.json`` is broken.
     """
-    record = RunDirectory(run.path).read_record()
+    record = RunDirectory(run.path).read_record()  # As stored, without ``run.local_options``.
     cwd = Path.cwd()
     folder = Path(record.folder or cwd)
-    is_unmoved = run.path.is_relative_to(record.repository or folder)
+    lies_in_its_checkout = run.path.is_relative_to(record.repository or folder)
 
     # The checkout may be this repository, this directory, or the one that holds the run's store.
     candidates = []
     if record.repository and (top := repository_root()):
         candidates.append(Relocation(Path(record.repository), top))
     candidates.append(Relocation(folder, cwd))
-    beside_store = run.path.resolve().parent.parent.parent
-    if not is_unmoved and cwd.is_relative_to(beside_store):
-        candidates.append(Relocation(folder, beside_store))
+    store_parent = run.path.resolve().parent.parent.parent  # Runs lie in STORE/WORKLOAD/RUN.
+    if not lies_in_its_checkout and cwd.is_relative_to(store_parent):
+        candidates.append(Relocation(folder, store_parent))
 
     files = list(_referenced_files(record, folder))
     for relocation in candidates:
         movable = (file for file in files if file.is_relative_to(relocation.old))
         if any(_is_file(relocation.apply(str(file))) for file in movable):
             return relocation
-    return Relocation(folder, folder) if is_unmoved else candidates[0]
+
+    # None of the run's files was found.  For a downloaded run, guess the likeliest place.
+    return Relocation(folder, folder) if lies_in_its_checkout else candidates[0]
 
 
 def _import_paths(record: RunRecord) -> dict[str, str]:
@@ -154,7 +160,7 @@ def _referenced_files(record: RunRecord, folder: Path) -> Iterator[Path]:
 
 def source_file(import_path: str) -> str:
     """Return the file of "FILE.py:NAME", or the likely one of "package.module:NAME"."""
-    source = import_path.rpartition(":")[0] or import_path
+    source = source_of(import_path)
     return source if source.endswith(".py") else f"{source.replace('.', '/')}.py"
 
 

@@ -14,10 +14,13 @@ from hearsay.store.store import RunDirectory, RunStore
 MIB: Final = 2**20
 GIB: Final = 2**30
 LARGE_STORE_BYTES: Final = 10 * GIB
-"""Once the store reaches this size, the user is told how to delete runs."""
+"""Once the store reaches this size, the user is told how to delete runs; a guess."""
 
 ABANDONED_S: Final = 24 * 3600
-"""Seconds without a file change after which a run that has no verdict counts as abandoned."""
+"""Seconds without a file change after which a run that has no verdict counts as abandoned.
+
+The value is a guess.
+"""
 
 
 def prune(root: Path, query: RunFilter, *, keep: int, max_bytes: int = 0) -> list[RunSummary]:
@@ -28,7 +31,7 @@ def prune(root: Path, query: RunFilter, *, keep: int, max_bytes: int = 0) -> lis
 
     Args:
         keep: Keep this many of the latest matching runs.
-        max_bytes: Stop when all runs together take at most this many bytes.
+        max_bytes: Stop when all runs together take at most this many bytes; 0 never stops.
 
     Raises:
         EnvironmentFailure: A run cannot be deleted.
@@ -37,6 +40,7 @@ def prune(root: Path, query: RunFilter, *, keep: int, max_bytes: int = 0) -> lis
     deleted = []
     with closing(RunIndex(root)) as index:
         index.refresh()
+        # Folders that Hearsay did not make are never deleted, so they do not count.
         unreadable = index.search(RunFilter(verdict=UNREADABLE))
         foreign = (run for run in unreadable if not RunDirectory(root / run.name).is_hearsay_run())
         size_bytes = index.size_bytes() - sum(run.size for run in foreign)
@@ -59,6 +63,11 @@ def _can_delete(directory: RunDirectory, run: RunSummary, query: RunFilter) -> b
     if not directory.is_hearsay_run():
         return False
     if directory.verdict.exists():
-        return run.verdict in ("valid", query.verdict)
+        is_asked_for = run.verdict == query.verdict
+        return run.verdict == "valid" or is_asked_for
+    return _is_abandoned(directory)
+
+
+def _is_abandoned(directory: RunDirectory) -> bool:
     latest = max((file.st_mtime for file in directory.file_stats()), default=0.0)
     return utc_now().timestamp() - latest > ABANDONED_S

@@ -58,7 +58,7 @@ SCHEDULES = "schedules"
 """Its subdirectory for schedules. All other subdirectories are named after workloads."""
 
 FREE_BYTES_MIN: Final = 32 << 20
-"""A run needs at least this much free space on the disk, in bytes."""
+"""A run needs at least this much free space on the disk, in bytes; a guess."""
 
 
 @dataclass(frozen=True, slots=True)

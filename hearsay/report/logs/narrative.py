@@ -48,7 +48,7 @@ from hearsay.report.wording import (
 from hearsay.store.store import RunDirectory
 
 MARGIN_NS: Final = 100 * MS
-"""By default, a narrative also shows this much time before and after a proof."""
+"""By default, a narrative also shows this much time before and after a proof; a guess."""
 
 _STATE_CHANGES: Final = (
     trace.Booted,
@@ -60,10 +60,11 @@ _STATE_CHANGES: Final = (
 )
 """The events of a trace that are rare, and that change what a node is."""
 
-_CONTEXT_LINES: Final = 3
-"""The number of lines that are kept at each end of a cut, and of messages after a violation."""
+_LINES_AROUND_CUT: Final = 3
+"""The number of lines that are kept at each end of a cut."""
 _MESSAGES_BEFORE: Final = 12
 """The number of messages that are shown before a violation."""
+_MESSAGES_AFTER: Final = 3
 _TRAFFIC: Final = ("operations", "messages")
 _TIME: Final = re.compile(r"(\d+\.\d{3,}) s\b")
 """A diagnosis, even a user's, cites a fault or an event by its time."""
@@ -96,43 +97,50 @@ def narrative_of(
     keys = failing_keys(anomaly, history)
     observations = read_observations(run.observations)
     logs = NodeLogs(run.logs(), observations, run.read_record().clock_origin_ns)
-    # The anomalies of the failure that have a time, each with the moment at which it showed.
-    violations = [
-        (leading, dated.at_ns)
-        for leading in failure.leading
+    violations_causes_first = [
+        _violation_line(leading, dated.at_ns)
+        for leading in reversed(failure.leading)
         if (dated := span_of(leading, history))
     ]
-    violation_times_ns = [at_ns for _, at_ns in violations]
-    cited = _cited_times(failure, history, [begin_ns, *violation_times_ns])
+    violation_times_ns = [line.at for line in violations_causes_first]
+    printed_times_to_keep = _starts_of_active_faults(history, [begin_ns, *violation_times_ns])
+    printed_times_to_keep |= _times_in_diagnosis(failure)
 
     def is_shown(line: LogLine) -> bool:
-        return begin_ns <= line.at <= end_ns or line.is_proof or format_seconds(line.at) in cited
+        return (
+            begin_ns <= line.at <= end_ns
+            or line.is_proof
+            or format_seconds(line.at) in printed_times_to_keep
+        )
 
-    quoted = {line.strip() for line in anomaly.details}
+    quoted_by_anomaly = {line.strip() for line in anomaly.details}
     journal = journal_lines([event for event in without_calls(events) if not _is_phase_note(event)])
-    others = (
+    background = (
         *journal,
         *process_lines(observations),
         *(line for node in traces for line in _node_lines(node, traces[node], failure)),
         *(
-            replace(line, is_proof=line.text.strip() in quoted)
+            replace(line, is_proof=line.text.strip() in quoted_by_anomaly)
             for line in logs.lines(begin_ns, end_ns)
         ),
         *_message_lines(run, anomaly, history, begin_ns, end_ns),
     )
 
-    before, after = _arrow_lines(() if run.messages.exists() else arrows, failure, span)
+    messages_before, messages_after = _arrow_lines(
+        () if run.messages.exists() else arrows, failure, span
+    )
     # Lines of the same instant keep this order, which is that of cause and effect.
     lines = [
-        *before,
+        *messages_before,
         *_op_lines(anomaly, history, span, keys),
-        *filter(is_shown, others),
-        *(_violation_line(leading, at_ns) for leading, at_ns in reversed(violations)),
-        *after,
+        *filter(is_shown, background),
+        *violations_causes_first,
+        *messages_after,
     ]
 
     first_ns = min([span.began_ns, *violation_times_ns])
-    on = f" on {list_names([describe_key(key) for key in keys])}" if any(keys) else ""
+    has_named_key = any(key != "" for key in keys)
+    on = f" on {list_names([describe_key(key) for key in keys])}" if has_named_key else ""
     when = f"from {format_seconds(first_ns)} to" if first_ns < span.ended_ns else "around"
     return Narrative(
         f"What happened{on} {when} {format_seconds(span.ended_ns)}",
@@ -180,27 +188,29 @@ def _abridged(
     kept: list[LogLine] = []
     for stays, group in groupby(lines, must_stay):
         part = list(group)
-        middle = part[_CONTEXT_LINES:-_CONTEXT_LINES]
+        middle = part[_LINES_AROUND_CUT:-_LINES_AROUND_CUT]
         if not stays and len(middle) > 1:
             text = f"... {format_count(len(middle), 'more line')}; 'hearsay log' shows them"
-            part[_CONTEXT_LINES:-_CONTEXT_LINES] = [
+            part[_LINES_AROUND_CUT:-_LINES_AROUND_CUT] = [
                 LogLine(at=middle[0].at, source="", who="", text=text)
             ]
         kept += part
     return tuple(kept)
 
 
-def _cited_times(failure: Failure, history: History, moments_ns: Sequence[int]) -> set[str]:
-    """Return the printed times of the lines that are shown, even if they came before the proof."""
-    # A fault that began earlier may still be at work.
-    cited = {
+def _starts_of_active_faults(history: History, moments_ns: Sequence[int]) -> set[str]:
+    """Return the printed start times of the faults that were at work at any of these moments."""
+    return {
         format_seconds(fault.began)
         for fault in history.faults
         if any(fault.began <= at_ns <= fault.ended for at_ns in moments_ns)
     }
+
+
+def _times_in_diagnosis(failure: Failure) -> set[str]:
+    """Return the printed times, such as "3.250 s" if the diagnosis says "the kill at 3.250 s"."""
     diagnosis = " ".join((failure.diagnosis, *failure.cause.candidates))
-    cited.update(format_seconds(round(float(time) * SECOND)) for time in _TIME.findall(diagnosis))
-    return cited
+    return {format_seconds(round(float(time) * SECOND)) for time in _TIME.findall(diagnosis)}
 
 
 def _violation_line(anomaly: Anomaly, at_ns: int) -> LogLine:
@@ -279,18 +289,20 @@ def _arrow_lines(
     """
     nodes = {node for anomaly in failure.leading for node in anomaly.nodes}
     # An anomaly that cites no operations is a wrong step of its nodes, at its time.
-    steps = {
+    wrong_steps = {
         (node, anomaly.at)
         for anomaly in failure.leading
         if not anomaly.evidence
         for node in anomaly.nodes
     }
     # If a client is blamed, no arrow names it, since all clients share one lane. Then take all.
-    own = [arrow for arrow in arrows if nodes & {arrow.source, arrow.target}] or arrows
+    arrows_of_blamed = [arrow for arrow in arrows if nodes & {arrow.source, arrow.target}] or arrows
 
     before, after = list[LogLine](), list[LogLine]()
-    for arrow in own:
-        line = replace(_arrow_line(arrow, nodes), is_proof=(arrow.target, arrow.arrived) in steps)
+    for arrow in arrows_of_blamed:
+        line = replace(
+            _arrow_line(arrow, nodes), is_proof=(arrow.target, arrow.arrived) in wrong_steps
+        )
         is_before = arrow.departed < span.at_ns and line.at <= span.at_ns
         if is_before or line.is_proof:
             before.append(line)
@@ -300,7 +312,7 @@ def _arrow_lines(
     before.sort(key=attrgetter("at"))
     after.sort(key=attrgetter("at"))
     earlier_proof = [line for line in before[:-_MESSAGES_BEFORE] if line.is_proof]
-    return earlier_proof + before[-_MESSAGES_BEFORE:], after[:_CONTEXT_LINES]
+    return earlier_proof + before[-_MESSAGES_BEFORE:], after[:_MESSAGES_AFTER]
 
 
 def _arrow_line(arrow: Arrow, nodes: Collection[str]) -> LogLine:
@@ -321,12 +333,13 @@ def _message_lines(
     if not run.messages.exists():
         return
 
-    lost = lost_addition(history, anomaly)
+    lost_write = lost_addition(history, anomaly)
     for message in read_messages(run.messages):
         involves_client = is_client(message.source) or is_client(message.target)
         if involves_client or not begin_ns <= message.departed <= end_ns:
             continue
-        if lost and message.mentions(lost.element):
-            yield replace(message_line(message), is_proof=message.target == lost.read.node)
-        elif not lost and message.arrived is None:
-            yield message_line(message)
+        if lost_write is None:
+            if message.arrived is None:
+                yield message_line(message)
+        elif message.mentions(lost_write.element):
+            yield replace(message_line(message), is_proof=message.target == lost_write.read.node)

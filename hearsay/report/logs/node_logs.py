@@ -51,10 +51,13 @@ LINE_BYTES_MAX: Final = 4_000
 """A longer line is cut, and its length is added."""
 
 NEAR_LINES_MAX: Final = 500
-"""An excerpt has at most this many lines of each node for each kind of moment."""
+"""An excerpt has at most this many lines of each node for each kind of moment; a guess."""
 
+_END_OF_FILE: Final = FOREVER
 _PORT: Final = re.compile(r"(?i)(?:[\w\]]:|port\W{1,3})(\d{4,5})\b")
+"""A port, as in "localhost:4711", "[::1]:4711" or "port=4711"."""
 _HOST: Final = re.compile(r"(?<![\d.])((?:\d{1,3}\.){3}\d+)(?::\d+)?")
+"""An IPv4 address, with or without a port."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -129,22 +132,26 @@ class NodeLogs:
     def around(self, *time_groups: Sequence[int]) -> Excerpt:
         """Return, for each list of moments, the dated lines of each node that are nearest to them.
 
-        Only these lines are read, so a log may have any size.
+        For example, ``around(violations, faults)`` gives each node's 500 lines nearest to a
+        violation, and 500 more nearest to a fault.  Only these are read, so logs may be huge.
         """
         chosen: dict[tuple[str, int], NodeLine] = {}  # By node and offset.
-        is_whole = True
+        has_omitted = False
         for node in self._files:
             chunks = self._chunks(node)
-            for times_ns in filter(None, map(sorted, time_groups)):
-                lines = self._read(node, _nearest_first(chunks, times_ns))
+            for times_ns in time_groups:
+                if not times_ns:
+                    continue
+                lines = self._read(node, _nearest_first(chunks, sorted(times_ns)))
                 new = (line for line in lines if (node, line.offset) not in chosen)
                 chosen |= {(node, line.offset): line for line in islice(new, NEAR_LINES_MAX)}
             lines = self._read(node, chunks)
             if any((node, line.offset) not in chosen for line in lines):
-                is_whole = False
+                has_omitted = True
 
         timestamped = _in_order(line for line in chosen.values() if line.at != FOREVER)
-        return Excerpt(timestamped, is_whole and len(timestamped) == len(chosen))
+        has_undated = len(timestamped) < len(chosen)
+        return Excerpt(timestamped, is_whole=not (has_omitted or has_undated))
 
     def _chunks(self, node: str) -> list[_Chunk]:
         """Divide the log of ``node`` by when it grew; the rest after that has no time."""
@@ -156,7 +163,7 @@ class NodeLogs:
                 end = 0
             chunks.append(_Chunk(observation.time, end, observation.size))
             end = observation.size
-        return [*chunks, _Chunk(FOREVER, end, FOREVER)]
+        return [*chunks, _Chunk(at=FOREVER, begin=end, end=_END_OF_FILE)]
 
     def _read(self, node: str, chunks: Iterable[_Chunk]) -> Iterator[NodeLine]:
         with (
@@ -191,11 +198,12 @@ class NodeLogs:
                 extras = " ".join(
                     f"{name}={value}" for name, value in more.items() if value is not None
                 )
-                at -= self._origin_ns
-                # Clocks may be faulty.
-                is_plausible = arrived == FOREVER or 0 <= arrived - at < SECOND
+                claimed_ns = at - self._origin_ns
+                # A clock fault may falsify the node's own time.  Believe it only if it lies less
+                # than a second (a guess) before the line arrived.
+                is_plausible = arrived == FOREVER or 0 <= arrived - claimed_ns < SECOND
                 formatted = f"{level}: {message}" + (f" ({extras})" if extras else "")
-                return Nanos(at) if is_plausible else arrived, formatted
+                return Nanos(claimed_ns) if is_plausible else arrived, formatted
             case _:
                 return None
 
