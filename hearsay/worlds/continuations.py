@@ -52,14 +52,16 @@ class Continuations:
             )
 
         self._options, self._world = record.options, world_of(record)
-        self._lag_ns, interrupt_ns = 0, None
+        self._journal_lag_ns = 0
+        interrupt_ns = None
         if record.options.deterministic:
-            self._lag_ns = journal_lag_ns(original)
+            self._journal_lag_ns = journal_lag_ns(original)
             interrupt_ns = read_machine(original).interrupt_ns
 
         events = read_journal(original.journal).events
         self._events = [event for event in events if not isinstance(event, JournalHeader)]
         self.start_ns = main_phase_start_ns(events)
+        # A run that Ctrl-C ended counts only up to that moment.
         self.end_ns = interrupt_ns or max((event.time for event in self._events), default=0)
 
     @contextmanager
@@ -95,15 +97,14 @@ class Continuations:
     def _require_same_past(self, continuation: RunResult, at_ns: int) -> None:
         events = [event for event in continuation.events if not isinstance(event, JournalHeader)]
         # In a deterministic run, an event reaches the journal a little after its time.
-        certain_until_ns = at_ns - self._lag_ns
-        pasts = (
-            map(encode_event, takewhile(lambda event: event.time < certain_until_ns, journal))
-            for journal in (self._events, events)
-        )
+        certain_until_ns = at_ns - self._journal_lag_ns
+        original_past = takewhile(lambda event: event.time < certain_until_ns, self._events)
+        continued_past = takewhile(lambda event: event.time < certain_until_ns, events)
+        pairs = zip_longest(map(encode_event, original_past), map(encode_event, continued_past))
 
         # The first line of a journal is its header.
-        for line, (ours, theirs) in enumerate(zip_longest(*pasts), start=2):
-            if ours != theirs:
+        for line, (original, continued) in enumerate(pairs, start=2):
+            if original != continued:
                 raise EnvironmentFailure(
                     f"a continuation differs from the original in line {line:,} of the journal,"
                     f" before it branches off at {format_seconds(at_ns)}; to see what has changed:"
@@ -133,11 +134,11 @@ def bisect(
         ) as pool,
     ):
         while (branch := state.next_branch()) is not None:
-            seeds = range(
-                state.continuations, state.continuations + min(jobs, branch.continuations_max)
-            )
-            for _, result in pool.imap_unordered([(branch.at_ns, seed) for seed in seeds]):
-                state = state.with_outcome(branch.at_ns, *result)
+            first_seed = state.continuations  # No seed is used twice.
+            seeds = range(first_seed, first_seed + min(jobs, branch.continuations_max))
+            attempts = [(branch.at_ns, seed) for seed in seeds]
+            for _, (outcome, last_fault_ns) in pool.imap_unordered(attempts):
+                state = state.with_outcome(branch.at_ns, outcome, last_fault_ns)
             with wrap_os_errors(file):
                 write_atomically(file, msgspec.json.format(msgspec.json.encode(state)) + b"\n")
             yield state.point_at(branch.at_ns)
@@ -149,10 +150,11 @@ def exact_seconds(time_ns: int) -> str:
 
 
 def _try_continuation(
-    continuations: Continuations, scratch: Path, anomaly: str, branch: tuple[int, int]
+    continuations: Continuations, scratch: Path, anomaly: str, attempt: tuple[int, int]
 ) -> tuple[ContinuationOutcome, int]:
+    at_ns, seed = attempt
     # With its later faults, a schedule that provokes the bug reliably would fail from the start.
-    with continuations.run(scratch, *branch, new_faults=False) as continuation:
+    with continuations.run(scratch, at_ns, seed, new_faults=False) as continuation:
         outcome = outcome_of(
             anomaly, continuation.verdicts, is_complete=continuation.incomplete is None
         )

@@ -40,35 +40,38 @@ def make_run(
     """
     run: RunDirectory | None = None
 
-    def create_run(final: Plan, /, *, clock_origin_ns: int, simulation: object) -> RunDirectory:
+    def create_run(
+        executed_plan: Plan, /, *, clock_origin_ns: int, simulation: object
+    ) -> RunDirectory:
         nonlocal run
         arguments = () if campaign else tuple(sys.argv[1:])
         record = new_record(
-            final.options,
-            final.command,
+            executed_plan.options,
+            executed_plan.command,
             arguments,
             clock_origin_ns,
             simulation=simulation,
-            script=final.script,
+            script=executed_plan.script,
             campaign=campaign,
         )
         run = store.create(record)
         return run
 
-    has_failed = False
+    is_worth_debugging = False
     try:
         execution = world.execute(plan, create_run, watcher)
         result = None if keep_valid else _if_valid_in_memory(plan, execution, check_seconds)
-        if result is None:
+        if result is None:  # The run is to be stored, and checked from its files.
             objects = replace(plan.objects, used_workload=execution.workload)
             with watcher.checking() as progress:
-                run_files, budget = execution.files(), budget_of(check_seconds, progress)
+                run_files = execution.files()  # A run in memory is written only now.
+                budget = budget_of(check_seconds, progress)
                 result = analyze_run(
                     store, run_files, budget, save_valid=keep_valid, objects=objects
                 )
 
         is_inconclusive = isinstance(result.overall, Inconclusive) and not execution.incomplete
-        has_failed = isinstance(result.overall, Invalid) or is_inconclusive
+        is_worth_debugging = isinstance(result.overall, Invalid) or is_inconclusive
     except (HearsayError, HistoryError, OSError) as error:
         # A full disk shows as any error: in the user's code, at a node's start, or in a torn file.
         if run is not None and (problem := describe_full_disk(run.path, ())):
@@ -80,7 +83,7 @@ def make_run(
         raise
     finally:
         # A database may write hundreds of megabytes, but an inspector needs the files again.
-        if run is not None and not has_failed and not has_inspector(plan.options):
+        if run is not None and not is_worth_debugging and not has_inspector(plan.options):
             run.delete_node_data()
 
     result = replace(

@@ -19,6 +19,7 @@ Item = TypeVar("Item")
 Result = TypeVar("Result")
 
 _POLL_INTERVAL_S = 0.25
+"""How long the pool waits for a result before it calls ``on_tick``; a guess."""
 
 
 def imap_unordered(

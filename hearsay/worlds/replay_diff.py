@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 from itertools import takewhile, zip_longest
 from pathlib import Path
+from typing import NamedTuple
 
 from hearsay.base.files import digest_of
 from hearsay.base.units import MS
@@ -15,9 +16,16 @@ from hearsay.worlds.live.deterministic.kernel import find_kernel
 from hearsay.worlds.live.deterministic.machine_record import read_machine
 
 
+class Difference(NamedTuple):
+    file: Path
+    line_number: int
+    original: str
+    replayed: str
+
+
 def first_difference(
     original: RunDirectory, replay: RunDirectory, until_ns: int | None = None
-) -> tuple[Path, int, str, str] | None:
+) -> Difference | None:
     """Return the first file and line in which two runs differ, and that line of each.
 
     The journal is compared first, then the nodes' logs.  If the replay has stopped at ``until_ns``,
@@ -32,14 +40,18 @@ def first_difference(
 
     for file in files:
         name = file.relative_to(original.path)
-        ours, theirs = _lines_of(file), _lines_of(replay.path / name)
+        original_lines, replayed_lines = _lines_of(file), _lines_of(replay.path / name)
         if until_ns is not None:
-            ours = ours[: max(len(theirs), _lines_until(original, until_ns))]
+            # The replay must have the lines that were certainly written by then.  If it has more,
+            # they must match too.
+            original_lines = original_lines[
+                : max(len(replayed_lines), _lines_until(original, until_ns))
+            ]
 
-        pairs = zip_longest(ours, theirs, fillvalue="(its end)")
-        for number, (our_line, their_line) in enumerate(pairs, start=1):
-            if our_line != their_line:
-                return name, number, our_line, their_line
+        pairs = zip_longest(original_lines, replayed_lines, fillvalue="(its end)")
+        for number, (original_line, replayed_line) in enumerate(pairs, start=1):
+            if original_line != replayed_line:
+                return Difference(name, number, original_line, replayed_line)
     return None
 
 
@@ -51,7 +63,7 @@ def _lines_of(file: Path) -> list[str]:
 
 def journal_lag_ns(run: RunDirectory) -> int:
     """Return the time within which an event of a deterministic run is in its journal."""
-    # A few system calls lie between an event and the writing of its line.
+    # A few system calls lie between an event and the writing of its line; the factor is a guess.
     return 10 * (MS + read_machine(run).settings.call_ns)
 
 
@@ -61,7 +73,9 @@ def _lines_until(run: RunDirectory, until_ns: int) -> int:
     events = read_journal(run.journal).events
     times = (0 if isinstance(event, JournalHeader) else event.time for event in events)
     due = list(takewhile(lambda time: time <= written_ns, times))
-    return len(due) if any(due) else 0  # The lines of time 0 are written later than that.
+    # The header and the notes of time 0 are written when the journal is opened, which may be later.
+    has_only_time_zero = all(time == 0 for time in due)
+    return 0 if has_only_time_zero else len(due)
 
 
 def changes_since(original: RunDirectory, files: dict[str, str]) -> Iterator[str]:

@@ -31,6 +31,8 @@ _MAELSTROM_FLAGS: Final[Mapping[str, _OurFlag]] = {
     "--max-writes-per-key": _OurFlag("--option", "writes-per-key="),
 }
 
+_PLACEHOLDER: Final = "VALUE"
+"""This is shown where the user gave no value."""
 _LOGS_REASON: Final = "a run keeps the nodes' logs and messages anyway"
 _UNSUPPORTED_FLAGS: Final[Mapping[str, str]] = {
     "--log-stderr": _LOGS_REASON,
@@ -49,7 +51,8 @@ def translate_maelstrom_args(arguments: Sequence[str]) -> list[str]:
         return []
 
     argv, notes = _translate(arguments[1:])
-    if "--system" not in flags and "--set" in argv:  # These are settings of the system "maelstrom".
+    has_maelstrom_settings = "--set" in argv  # Flags such as --bin have become settings.
+    if "--system" not in flags and has_maelstrom_settings:
         argv = ["--system", "maelstrom", *argv]
     command = shlex.join(("hearsay", "run", *argv))
     return ["That is Maelstrom's spelling. Here the command is:", f"  {command}", *notes]
@@ -68,7 +71,8 @@ def _translate(arguments: Sequence[str]) -> tuple[list[str], list[str]]:
             continue
 
         if not equals:
-            value = rest.pop(0) if rest and not rest[0].startswith("-") else "VALUE"
+            has_value = bool(rest) and not rest[0].startswith("-")
+            value = rest.pop(0) if has_value else _PLACEHOLDER
         if flag in _UNSUPPORTED_FLAGS:
             notes.append(f"Leave out {flag}: {_UNSUPPORTED_FLAGS[flag]}.")
         else:

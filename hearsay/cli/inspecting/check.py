@@ -61,29 +61,37 @@ def check_target(
     """
     flags = typed_options(context)
     file = history_file(target, store)
-    if file is not None or not flags.keys() <= _RECHECK_FLAGS:
+    replaces_verdict = file is None and flags.keys() <= _RECHECK_FLAGS
+    if not replaces_verdict:
         if verbose and as_json:
             raise BadOption("--verbose", "--json prints all details of this check; leave one out")
         command = _command(target, file, [arg for args in flags.values() for arg in args])
         options = {**options, "command": command, "store": store}
-        explain = "" if verbose else f"{command} --verbose"
-        return check_file(file or target, options, as_json=as_json, explain=explain, label=label)
+        verbose_command = "" if verbose else f"{command} --verbose"
+        return check_without_storing(
+            file or target, options, as_json=as_json, verbose_command=verbose_command, label=label
+        )
 
     if label and not as_json:
         from hearsay.store.store import RunStore
 
         RunStore(store).find(target)  # If there is no such run, raise before the label is printed.
         print_text(label.rstrip())
-    return check_run(target, store, options, as_json=as_json, verbose=verbose)
+    return recheck_run(target, store, options, as_json=as_json, verbose=verbose)
 
 
-def check_file(
-    path: Path | str, options: Mapping[str, Any], *, as_json: bool, explain: str, label: str = ""
+def check_without_storing(
+    path: Path | str,
+    options: Mapping[str, Any],
+    *,
+    as_json: bool,
+    verbose_command: str,
+    label: str = "",
 ) -> ExitCode:
     """Check a history file, or the run of this name, with these arguments of ``hearsay.check``.
 
-    ``explain`` is the command to suggest for what the summary of a failure leaves out; "" means
-    "print everything".  ``label`` goes before the verdict.
+    ``verbose_command`` is suggested for what the summary of a failure leaves out; with "",
+    everything is printed.  ``label`` goes before the verdict.
     """
     file = path if isinstance(path, Path) and not is_pipe(path) else None
     with suspend_gc(), show_progress(file) as progress:
@@ -98,12 +106,13 @@ def check_file(
             if line != UNTIMED_NOTE:
                 print_error(label + line)
     else:
-        metrics = [] if result.anomalies and explain else metric_lines(result.metrics)
-        _print_result(result, [*metrics, *footer], explain, label)
+        is_abridged = bool(result.anomalies and verbose_command)
+        metrics = [] if is_abridged else metric_lines(result.metrics)
+        _print_result(result, [*metrics, *footer], verbose_command, label)
     return result.exit_code
 
 
-def check_run(
+def recheck_run(
     name: str, store: Path, options: Mapping[str, Any], *, as_json: bool, verbose: bool
 ) -> ExitCode:
     """Check a run again, and store its new verdict and report; ``--json`` alone stores nothing."""
@@ -111,8 +120,9 @@ def check_run(
     from hearsay.cli.output.terminal import Terminal
     from hearsay.worlds.run_result import RunResult
 
-    # Only a verdict that is stored gets the diagnoses, which --verbose must show.
-    options = {**options, "report": options["report"] or verbose or not as_json}
+    # ``report`` also stores the verdict, and only then does it get the diagnoses for --verbose.
+    stores_verdict = options["report"] or verbose or not as_json
+    options = {**options, "report": stores_verdict}
     with show_progress() as progress:
         run = check(name, store=store, progress=progress, **options)
     assert isinstance(run, RunResult)
@@ -130,13 +140,13 @@ def _command(target: str, file: Path | None, options: Sequence[str]) -> str:
     return f"... | {command}" if is_piped else command
 
 
-def _print_result(result: Result, footer: list[str], explain: str, label: str) -> None:
+def _print_result(result: Result, footer: list[str], verbose_command: str, label: str) -> None:
     """Print the verdict, its explanation, and then the lines in ``footer``."""
     verdicts = result.verdicts
     history = result.history
     lines = (
-        failure_lines(verdicts, history, explain)
-        if explain
+        failure_lines(verdicts, history, verbose_command)
+        if verbose_command
         else explanation_lines(verdicts, history)
     )
     print_headline(label + result.message, COLOURS[result.word])
@@ -154,11 +164,11 @@ _EXIT_CODE_LABELS: Final = {
 
 
 def check_several(
-    targets: Sequence[str], check: Callable[[str, str], ExitCode], *, as_json: bool
+    targets: Sequence[str], check_one: Callable[[str, str], ExitCode], *, as_json: bool
 ) -> ExitCode:
-    """Call ``check`` with each target and the label for its output; return the worst exit code.
+    """Call ``check_one`` with each target and its label; return the worst exit code.
 
-    With ``as_json``, print one array.  It has for each target the object that ``check`` printed, or
+    With ``as_json``, print one array.  It has for each target the object that was printed, or
     an "error"; and also its "target" and "exit_code".
     """
     if sum(target in STANDARD_INPUTS for target in targets) > 1:
@@ -172,9 +182,8 @@ def check_several(
         printed = io.StringIO()
         try:
             with redirect_stdout(printed) if as_json else nullcontext():
-                code = check(target, f"{name}: ")
-            text = printed.getvalue()  # A user's model may have printed before the object.
-            result = json.loads(text[text.rfind("\n{") + 1 :]) if as_json else {}
+                code = check_one(target, f"{name}: ")
+            result = _last_json_object(printed.getvalue()) if as_json else {}
         except Exception as error:  # noqa: BLE001  It gets its exit code; the others are checked.
             line, code = explain_failure(error)
             problem = line.removeprefix(f"{name}: ")
@@ -195,3 +204,10 @@ def check_several(
         tally = ", ".join(f"{count:,} {word}" for word, count in counts.items())
         print_text(f"\n{format_count(len(codes), 'history')}: {tally}")
     return worst(codes)
+
+
+def _last_json_object(text: str) -> Any:
+    """Return the object that ends ``text``; a user's model may have printed before it."""
+    # The object is indented, so only its own brace begins a line.
+    _, brace, rest = text.rpartition("\n{")
+    return json.loads(brace + rest)

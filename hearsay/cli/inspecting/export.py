@@ -33,6 +33,7 @@ CHECK_SECONDS: Final = 60.0
 """The time limit for the check that precedes an export to ShiViz.
 
 The export includes only some messages, and needs the check to pick those sent near a violation.
+The value is a guess.
 """
 
 STANDARD_OUTPUT: Final = "-"

@@ -63,31 +63,32 @@ def show_faults(name: str | None, raw_options: Mapping[str, Any], *, as_json: bo
         EnvironmentFailure: This machine cannot make such a run at all.
     """
     options = RunOptions(seed=0, **parse_options(with_defaults(raw_options)))
-    spec = resolve(options, Schedule(steps=(heal_at(Nanos(0)),)))
+    no_faults = Schedule(steps=(heal_at(Nanos(0)),))
+    plan = resolve(options, no_faults)
     # Without any option, the user asks about the faults in general, and not about one system.
     is_for_a_run = any(value is not None for value in raw_options.values())
     nodes = node_names(options) if is_for_a_run else SAMPLE_NODES
     if is_for_a_run:  # No fault works where no run does.
-        require_environment(spec)
+        require_environment(plan)
 
-    catalogue = spec.catalogue
-    kinds = _fault_infos(catalogue, nodes)
+    catalogue = plan.catalogue
+    infos = _fault_infos(catalogue, nodes)
     if name is not None:
-        if name not in kinds:
+        if name not in infos:
             raise BadInput(unknown_kind_message(name, catalogue.supported(nodes)))
-        if is_for_a_run and not kinds[name].works:
+        if is_for_a_run and not infos[name].works:
             error = EnvironmentFailure if catalogue.forbids(name, nodes) else BadInput
-            raise error(f"{name}: {kinds[name].why_not}")
+            raise error(f"{name}: {infos[name].why_not}")
 
     if as_json:
-        found = asdict(kinds[name]) if name else list(map(asdict, kinds.values()))
+        found = asdict(infos[name]) if name else list(map(asdict, infos.values()))
         print(json.dumps(found, indent=2))
     elif name is not None:
-        _print_details(kinds[name], [kinds[variant] for variant in variants_of(name)])
+        _print_details(infos[name], [infos[variant] for variant in variants_of(name)])
     elif is_for_a_run:
-        _print_list([kinds[kind] for kind in catalogue.distinct_kinds()])
+        _print_list([infos[kind] for kind in catalogue.distinct_kinds()])
     else:
-        print_columns([(kind, _overview(kinds[kind])) for kind in kinds if ":" not in kind])
+        print_columns([(kind, _overview(infos[kind])) for kind in infos if ":" not in kind])
         print_text(f"\nName a variant as in kill:loop. {_DEFAULT_VARIANTS_NOTE}")
     return ExitCode.VALID
 
@@ -95,36 +96,38 @@ def show_faults(name: str | None, raw_options: Mapping[str, Any], *, as_json: bo
 def _fault_infos(catalogue: Catalogue, nodes: Sequence[NodeId]) -> dict[str, _FaultInfo]:
     supported = catalogue.supported(nodes)
     default_kinds = catalogue.default_kinds(nodes)
-    kinds = {}
+    infos = {}
     for kind, entry in catalogue.kinds.items():
         if kind not in supported:
             reason = catalogue.explain_unsupported(kind, nodes)
-            kinds[kind] = _FaultInfo(kind=kind, summary=entry.summary, works=False, why_not=reason)
+            infos[kind] = _FaultInfo(kind=kind, summary=entry.summary, works=False, why_not=reason)
             continue
-        kinds[kind] = _FaultInfo(
+        # "kill" stands for its default variants.
+        listed_as = without_variant(kind) if is_default_variant(kind) else kind
+        infos[kind] = _FaultInfo(
             kind=kind,
             summary=entry.summary,
             works=True,
-            in_all=(without_variant(kind) if is_default_variant(kind) else kind) in default_kinds,
+            in_all=listed_as in default_kinds,
             means=tuple(dict.fromkeys(map(catalogue.mechanism, faults_of(supported[kind])))),
             faults=tuple(template.describe() for template in supported[kind]),
             why_not="; ".join(
                 f"leaves out {some}" for some in catalogue.describe_missing(kind, nodes)
             ),
         )
-    return kinds
+    return infos
 
 
-def _print_list(kinds: Sequence[_FaultInfo]) -> None:
+def _print_list(infos: Sequence[_FaultInfo]) -> None:
     """Print the kinds that work, under their mechanisms; then the others, by the reason."""
     working, unsupported = defaultdict(list), defaultdict(list)
-    for info in kinds:
+    for info in infos:
         if info.works:
             working[_describe_mechanism(info)].append(info)
         else:
             unsupported[info.why_not].append(info.kind)
 
-    width = max(len(info.kind) for info in kinds)
+    width = max(len(info.kind) for info in infos)
     parts = []
     for mechanism, group in working.items():
         lines = [f"{mechanism}:"]
@@ -138,28 +141,28 @@ def _print_list(kinds: Sequence[_FaultInfo]) -> None:
     print_text("\n\n".join(parts))
 
 
-def _overview(kind: _FaultInfo) -> str:
-    variants = ", ".join(_starred(name).partition(":")[2] for name in variants_of(kind.kind))
-    return f"{kind.summary} ({variants})" if variants else kind.summary
+def _overview(info: _FaultInfo) -> str:
+    variants = ", ".join(_starred(name).partition(":")[2] for name in variants_of(info.kind))
+    return f"{info.summary} ({variants})" if variants else info.summary
 
 
 def _starred(variant: str) -> str:
     return variant + ("*" if is_default_variant(variant) else "")
 
 
-def _print_details(kind: _FaultInfo, variants: Sequence[_FaultInfo]) -> None:
-    print_text(f"{kind.kind}: {kind.summary}.")
-    mechanism = _describe_mechanism(kind) if kind.works else ""
-    print_text("; ".join(filter(None, (mechanism, kind.why_not))) + ".")
-    if kind.works:
-        print_text(f"\nA run with --faults {kind.kind} picks from these faults:\n")
-    for fault in kind.faults:
+def _print_details(info: _FaultInfo, variants: Sequence[_FaultInfo]) -> None:
+    print_text(f"{info.kind}: {info.summary}.")
+    mechanism = _describe_mechanism(info) if info.works else ""
+    print_text("; ".join(filter(None, (mechanism, info.why_not))) + ".")
+    if info.works:
+        print_text(f"\nA run with --faults {info.kind} picks from these faults:\n")
+    for fault in info.faults:
         print_text(f"  {fault}")
     if variants:
         print_text(f"\n{_DEFAULT_VARIANTS_NOTE}\n")
         print_columns([(_starred(variant.kind), variant.summary) for variant in variants])
 
 
-def _describe_mechanism(kind: _FaultInfo) -> str:
-    remark = "" if kind.in_all else " (not in --faults all)"
-    return f"Faults injected by {' and '.join(kind.means)}{remark}"
+def _describe_mechanism(info: _FaultInfo) -> str:
+    remark = "" if info.in_all else " (not in --faults all)"
+    return f"Faults injected by {' and '.join(info.means)}{remark}"

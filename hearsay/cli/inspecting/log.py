@@ -88,6 +88,11 @@ class LogSelection:
     def margin_ms(self) -> float:
         return MARGIN_NS / MS if self.within_ms is None else self.within_ms
 
+    @property
+    def is_unfiltered(self) -> bool:
+        """Return whether no option but --within was given."""
+        return self == LogSelection(within_ms=self.within_ms)
+
     def validate(self) -> None:
         """Raise ``BadInput`` if an option is wrong; the message names the option."""
         if self.around is not None and (self.begin_s, self.end_s) != (None, None):
@@ -126,8 +131,10 @@ class LogSelection:
             (self.begin_s is None or line.at >= self.begin_s * 1e9)
             and (self.end_s is None or line.at <= self.end_s * 1e9)
             and (window is None or window.begin_ns <= line.at <= window.end_ns)
-            # A line without a time has the time FOREVER, which would pass any --from.
+            # A line without a time has the time FOREVER, which would pass any --from.  Only
+            # --from 0, which means the whole run, includes it.
             and (line.at != FOREVER or not self.begin_s)
+            # A line about nobody, such as a note of the run, passes any --who.
             and (not self.who or not line.who or not _actors_of(line).isdisjoint(self.who))
             and (not self.sources or line.source in self.sources)
         )
@@ -139,8 +146,7 @@ def show_log(target: str, selection: LogSelection, store: Path, *, as_json: bool
     only_operations = _shows_only_operations(target, selection, store)
 
     # Without any filter, a failed run shows only what led to its failure.
-    is_unfiltered = selection == LogSelection(within_ms=selection.within_ms)
-    if is_unfiltered and not (only_operations or as_json):
+    if selection.is_unfiltered and not (only_operations or as_json):
         run = RunStore(store).find(target)
         if narrative := _failure_narrative(run, selection.margin_ms):
             _print_narrative(run, narrative)
@@ -157,13 +163,17 @@ def show_log(target: str, selection: LogSelection, store: Path, *, as_json: bool
 
 def _shows_only_operations(target: str, selection: LogSelection, store: Path) -> bool:
     """Return whether only operations are selected; raise ``BadInput`` if ``--only`` disagrees."""
-    reasons = [option for field, option in _OP_FILTERS.items() if getattr(selection, field)]
+    implying_operations = [
+        option for field, option in _OP_FILTERS.items() if getattr(selection, field)
+    ]
     if history_file(target, store) is not None:
-        reasons.append("a history file")
-    others = [source for source in selection.sources if source != "operations"]
-    if reasons and others:
-        raise BadInput(f"--only {others[0]}: with {reasons[0]}, only operations are shown")
-    return bool(reasons) or set(selection.sources) == {"operations"}
+        implying_operations.append("a history file")
+    other_sources = [source for source in selection.sources if source != "operations"]
+    if implying_operations and other_sources:
+        raise BadInput(
+            f"--only {other_sources[0]}: with {implying_operations[0]}, only operations are shown"
+        )
+    return bool(implying_operations) or set(selection.sources) == {"operations"}
 
 
 def _failure_narrative(run: RunDirectory, within_ms: float) -> Narrative | None:
@@ -276,7 +286,8 @@ def _select(
     """Return the rows that are wanted; if there are none, say which filter is to blame."""
 
     def select(candidate: LogSelection) -> list[Row]:
-        candidate_window = window if candidate.around == selection.around else None
+        # ``print_no_match`` also counts the rows with --around unset.
+        candidate_window = None if candidate.around is None else window
         return [row for row in rows if accepts(candidate, row, candidate_window)]
 
     if not (chosen := select(selection)):
@@ -291,6 +302,7 @@ def _actors_of(line: LogLine) -> set[str]:
 
 def _table(ops: Sequence[Op], marked: frozenset[int]) -> Table:
     clock = time_formatter_for(ops)
+    has_times = clock is not event_number
     has_nodes = any(op.node for op in ops)
     table = Table(
         "op", "process", *(["node"] if has_nodes else []), "from", "to", "took ms", "call", "answer"
@@ -303,7 +315,7 @@ def _table(ops: Sequence[Op], marked: frozenset[int]) -> Table:
             *([op.node] if has_nodes else []),
             clock(op.invoked),
             "?" if is_open else clock(op.completed),
-            "" if is_open or clock is event_number else f"{(op.completed - op.invoked) / 1e6:.2f}",
+            "" if is_open or not has_times else f"{(op.completed - op.invoked) / 1e6:.2f}",
             describe_call(op.call),
             Text(describe_outcome(op.call, op.outcome), style=_OUTCOME_COLOURS[type(op.outcome)]),
             style="bold reverse" if op.index in marked else "",

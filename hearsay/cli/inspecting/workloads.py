@@ -30,12 +30,17 @@ from hearsay.workloads.catalogue import (
     workload,
     workload_names,
 )
-from hearsay.workloads.generators.base import Context, Invoke
+from hearsay.workloads.generators.base import Context, Generator, Invoke
 from hearsay.workloads.options import Setting
 from hearsay.workloads.shapes import ANY, describe_shapes, shapes_of
 
 SAMPLE_CALLS: Final = 1000
-"""A workload is asked for this many calls, to find examples and those that it does not declare."""
+"""A workload is asked for this many calls, to find examples and those that it does not declare.
+
+The value is a guess.
+"""
+_SAMPLE_CLIENTS: Final = 10
+_SAMPLE_INTERVAL_NS: Final = SECOND // 10
 
 _Defaults: TypeAlias = Mapping[str, Mapping[str, Setting]]
 
@@ -43,7 +48,7 @@ _Defaults: TypeAlias = Mapping[str, Mapping[str, Setting]]
 def show_workloads(name: str | None, system: str | None, *, as_json: bool) -> ExitCode:
     """Print a line for each workload, or everything about the workload ``name``.
 
-    With a ``system``, the workloads are those that it lists, and each gets its calls printed.
+    With a ``system``, list its workloads.  Those that the user wrote are also described in full.
 
     Raises:
         BadInput: No workload has that name, or the user's code is wrong.
@@ -179,10 +184,14 @@ def _example_lines(chosen: Workload) -> Iterator[str]:
 
 
 def _declared_calls(chosen: Workload) -> Iterator[Call]:
-    """Make up one stock call of each kind: a sample lacks those that only follow an answer."""
+    """Make up a call of each declared kind, such as ``Cas("KEY", 1, 1)``.
+
+    ``_sample_calls`` answers nothing, so it misses the calls that only follow an answer.
+    """
 
     def make_up(kind: Any) -> Any:
-        return kind("KEY", *(1 for _ in kind.__match_args__[1:]))
+        fields_after_key = kind.__match_args__[1:]
+        return kind("KEY", *(1 for _ in fields_after_key))
 
     for kind, shape in chosen.answers.items():
         yield Txn("KEY", tuple(map(make_up, shape))) if kind is Txn else make_up(kind)
@@ -190,14 +199,16 @@ def _declared_calls(chosen: Workload) -> Iterator[Call]:
 
 def _sample_calls(chosen: Workload) -> list[Call]:
     """Return the first calls and the final calls of a run in which nothing is ever answered."""
-    calls: list[Call] = []
-    free = tuple(map(ProcessId, range(10)))
-    for is_final in (False, True):
-        # The final generator is made from the calls so far, and the main one from a random stream.
-        argument = tuple(calls) if is_final else random.Random(0)
-        generator = generator_of(chosen, argument, is_final=is_final)
-        for turn in range(SAMPLE_CALLS):
-            step, generator = generator.next(Context(Nanos(turn * SECOND // 10), free, len(free)))
-            if isinstance(step, Invoke):
-                calls.append(step.call)
+    main_calls = _calls_of(generator_of(chosen, random.Random(0), is_final=False))
+    return main_calls + _calls_of(generator_of(chosen, tuple(main_calls), is_final=True))
+
+
+def _calls_of(generator: Generator) -> list[Call]:
+    calls = []
+    free = tuple(map(ProcessId, range(_SAMPLE_CLIENTS)))
+    for turn in range(SAMPLE_CALLS):
+        context = Context(now=Nanos(turn * _SAMPLE_INTERVAL_NS), free=free, concurrency=len(free))
+        step, generator = generator.next(context)
+        if isinstance(step, Invoke):
+            calls.append(step.call)
     return calls

@@ -12,7 +12,7 @@ from typing import Final
 from hearsay.analysis.progress import CheckProgress
 
 BAR_DELAY_S: Final = 1.0
-"""Seconds before the progress bar appears; shorter work needs none."""
+"""Seconds before the progress bar appears; shorter work needs none; a guess."""
 
 EXPLAINING_MESSAGE: Final = "Invalid; searching for the smallest evidence"
 

@@ -10,6 +10,7 @@ from rich.markdown import Markdown, TableElement
 from rich.table import Table
 
 _LINK: Final = re.compile(r"\[([^\[\]]+)\]\((?:\.\./)*([\w/-]+\.\w+|(?=#))(?:#[^)]*)?\)")
+"""Captures the text and the file of [text](../faults.md#kill); the file is "" in [text](#kill)."""
 _UNEXPANDED_LINKS: Final = ("", "glossary.md", "reference.md")
 """Links to these pages, or within a page, are too many to spell out."""
 
@@ -38,5 +39,6 @@ def _expand_link(link: re.Match[str]) -> str:
     text, file = link.groups()
     if file in _UNEXPANDED_LINKS or file in text:
         return text
-    page = file.removesuffix(".md")
-    return f"{text} ({file})" if page == file else f"{text} (`hearsay docs {page}`)"
+    if not file.endswith(".md"):
+        return f"{text} ({file})"
+    return f"{text} (`hearsay docs {file.removesuffix('.md')}`)"

@@ -32,7 +32,10 @@ from hearsay.worlds.run_result import RunResult
 WARNINGS_MAX: Final = 3
 """Without ``--verbose``, warnings get at most this many lines."""
 OK_SHARE_MIN: Final = 0.8
-"""If a smaller share of a valid run's calls succeeded, the reasons of the others are shown."""
+"""If a smaller share of a valid run's calls succeeded, the reasons of the others are shown.
+
+The value is a guess.
+"""
 
 
 def print_run_summary(

@@ -69,12 +69,14 @@ def _row_lines(
         if not cell.plain.strip():
             continue
 
+        is_first, is_last = start == 0, start == starts[-1]
         available = width - start
-        wraps = start == starts[-1] and available >= _WRAP_WIDTH_MIN
+        wraps = is_last and available >= _WRAP_WIDTH_MIN
         first, *rest = wrap(cell.plain, available, indent=0) if wraps else [cell.plain]
+        # The name must fit, too: otherwise the header has left this column out.
         fits = max(map(cell_len, (name, first, *rest))) <= available
         # The first cell always stays in the line.  Once a cell has gone below, all later ones do.
-        if start == 0 or (fits and not below):
+        if is_first or (fits and not below):
             line.append(" " * (start - line.cell_len)).append(first, cell.style)
             below += (Text(" " * start).append(row, cell.style) for row in rest)
             continue

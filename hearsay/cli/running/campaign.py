@@ -62,6 +62,7 @@ class CampaignOptions:
     """The options of ``hearsay campaign`` as they were typed, including those of its runs."""
 
     typed: Mapping[str, Any]
+    """All options of runs; those that the user has not set are ``None`` or ``False``."""
     jobs: int
     resume: bool
     file: Path | None = None
@@ -77,7 +78,7 @@ class CampaignOptions:
     verbose: bool = False
 
     @property
-    def given(self) -> dict[str, Any]:
+    def raw_options(self) -> dict[str, Any]:
         """Return the options of runs that the user has set."""
         return {
             name: value
@@ -95,12 +96,13 @@ class CampaignOptions:
             if path is not None and path.is_dir():
                 raise BadOption(flag, f"{path} is a directory; name a file")
 
-    def with_system(self) -> Self:
-        """Return these options, with the argument moved to ``--system`` if it names a system.
+    def with_argument_resolved(self) -> Self:
+        """Decide what ``file`` means.
 
-        If neither names anything, the file is that of the built-in cluster's campaign.
+        "x.toml" is a campaign file.  Anything else, such as "etcd" or "store.py", is a system, and
+        moves to --system.  With no file and no --system, use the built-in cluster's campaign.
         """
-        if self.file is None and "system" not in self.given:
+        if self.file is None and "system" not in self.raw_options:
             return dataclasses.replace(self, file=manual_root() / "campaigns" / "campaign.toml")
         if self.file is None or self.file.suffix == ".toml":
             return self
@@ -113,20 +115,27 @@ def run_campaign(options: CampaignOptions, store: Path) -> ExitCode:
 
     SIGINT and SIGTERM end it with a summary of what was done; ``--resume`` goes on from there.
     """
-    options = options.with_system()
+    options = options.with_argument_resolved()
     options.validate()
     console = Terminal()
     try:
         if options.file is None:
-            spec, text = default_spec(options.given, options.seconds or DEFAULT_BUDGET_S)
+            spec, resume_key = default_spec(
+                options.raw_options, options.seconds or DEFAULT_BUDGET_S
+            )
         else:
-            spec, text = read_spec(options.file, options.given)
+            spec, resume_key = read_spec(options.file, options.raw_options)
         budget = replace(spec.budget, seconds=options.seconds or spec.budget.seconds)
         spec = replace(spec, budget=budget, known=str(options.known or spec.known))
         if options.fail_fast is not None:
             spec = replace(spec, fail_fast=options.fail_fast)
         summary, directory = execute_campaign(
-            options, spec, text, store, console, memory=failures_file(store, spec.name)
+            options,
+            spec,
+            resume_key,
+            store,
+            console,
+            earlier_failures_file=failures_file(store, spec.name),
         )
     except (HearsayError, KeyboardInterrupt) as error:
         problem = str(error) or "It was interrupted before its first run."
@@ -144,15 +153,15 @@ def run_campaign(options: CampaignOptions, store: Path) -> ExitCode:
 def execute_campaign(
     options: CampaignOptions,
     spec: Spec,
-    text: str,
+    resume_key: str,
     store: Path,
     console: Console,
     *,
-    memory: Path | None = None,
+    earlier_failures_file: Path | None = None,
 ) -> tuple[Summary, CampaignDirectory]:
-    """Make the runs of ``spec`` and write the summary; ``text`` identifies it for ``--resume``.
+    """Make the runs of ``spec`` and write the summary.
 
-    The failures in the file ``memory`` are tried first, and the new ones are added to it.
+    The failures in ``earlier_failures_file`` are tried first, and the new ones are added to it.
 
     Raises:
         BadInput: An option, the file of known failures or the user's code is wrong.
@@ -162,7 +171,7 @@ def execute_campaign(
     if not has_built_in and options.base not in (None, NO_BASE):
         raise BadOption("--base", "only the lines of the built-in cluster can be measured")
     try:
-        earlier = read_failures(memory) if memory else ()
+        earlier = read_failures(earlier_failures_file) if earlier_failures_file else ()
     except BadInput as error:  # In CI's cache, a broken file would stop every later campaign.
         console.print(f"warning: earlier failures are not tried: {error}", style="yellow")
         earlier = ()
@@ -171,9 +180,9 @@ def execute_campaign(
         store,
         options.file,
         spec,
-        text,
+        resume_key,
         resume=options.resume,
-        seed=options.given.get("seed"),
+        seed=options.raw_options.get("seed"),
         changes=changed_lines(options.base) if has_built_in else None,
         earlier=earlier,
     )
@@ -183,7 +192,7 @@ def execute_campaign(
             " same files and code."
         )
 
-    # A resumed campaign keeps its stored options, except for these three.
+    # A resumed campaign keeps its stored options, except for --budget, --keep and --fail-fast.
     budget = replace(record.spec.budget, seconds=options.seconds or record.spec.budget.seconds)
     record = replace(
         record,
@@ -205,7 +214,7 @@ def execute_campaign(
         folder=str(Path.cwd()),
     )
     with directory, interrupted_once():
-        with _make_workers(options, record, settings, progress.refresh) as workers:
+        with _make_workers(options, record, settings, progress.on_tick) as workers:
             coordinator = Coordinator(directory, record, workers, progress)
             progress.attach(coordinator, first_seed(record.spec, record.first_fresh))
             try:
@@ -217,7 +226,7 @@ def execute_campaign(
 
         delete_orphan_runs(store, directory.name, coordinator.results)
         summary = _write_results(directory, store, record, coordinator, end_reason)
-        if memory:
+        if earlier_failures_file:
             new = (
                 EarlierFailure.of(
                     group.signature, directory.name, coordinator.tasks[group.first.task]
@@ -225,21 +234,23 @@ def execute_campaign(
                 for group in coordinator.groups()
                 if group.is_violation
             )
-            update_failures(memory, summary.earlier, new)
+            update_failures(earlier_failures_file, summary.earlier, new)
     return summary, directory
 
 
 def _export(options: CampaignOptions, junit_xml: bytes, text: str) -> None:
     """Write the files that ``--junit`` and ``--markdown`` name."""
-    for path, mode, data in (
-        (options.markdown, "ab", text.encode()),
-        (options.junit, "wb", junit_xml),  # Last, so that it is never green after an error here.
-    ):
-        if path is not None:
-            with wrap_os_errors(path):
-                path.parent.mkdir(parents=True, exist_ok=True)
-                with path.open(mode) as file:
-                    file.write(data)
+    if options.markdown is not None:
+        _write(options.markdown, text.encode(), mode="ab")
+    if options.junit is not None:  # Last, so that it is never green after an error here.
+        _write(options.junit, junit_xml, mode="wb")
+
+
+def _write(path: Path, data: bytes, *, mode: str) -> None:
+    with wrap_os_errors(path):
+        path.parent.mkdir(parents=True, exist_ok=True)
+        with path.open(mode) as file:
+            file.write(data)
 
 
 def _make_workers(
@@ -255,12 +266,13 @@ def _make_workers(
             # Its nodes run outside Hearsay, and two runs on the same nodes would interfere.
             return LocalWorkers(settings, 1, on_tick)
 
-        # ``record.choices`` is empty unless the campaign has random live runs.
+        has_random_live_runs = bool(record.choices)
+        # A deterministic run never idles.
         is_cpu_bound = any(choices.fixed.get("deterministic") for choices in record.choices)
-        if options.jobs or not record.choices or is_cpu_bound:  # A deterministic run never idles.
+        if options.jobs or not has_random_live_runs or is_cpu_bound:
             return LocalWorkers(settings, jobs, on_tick)
-        # Live runs mostly wait, so up to four share a core.  But a heavy database must not starve,
-        # so three of the four get work only while cores are idle.
+        # Live runs mostly wait, so up to four share a core (a guess).  But a heavy database must
+        # not starve, so three of the four get work only while cores are idle.
         return LocalWorkers(settings, 4 * jobs, on_tick, extra=3 * jobs)
 
     try:

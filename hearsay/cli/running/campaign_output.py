@@ -64,11 +64,11 @@ class CampaignProgress:
         )
         self._console.print(f"{size}{seeds}{resumed}.", style="dim")
 
-    def refresh(self) -> None:
-        """Show the progress by time, or by runs if there is no time limit."""
+    def on_tick(self) -> None:
+        """End the campaign if its time is over; else show the progress, by time or by runs."""
         assert self._coordinator is not None
         # This is the only callback while the workers are awaited, so it enforces the deadline.
-        self._coordinator.check_deadline()
+        self._coordinator.check_deadline()  # ``Coordinator.run`` catches what this raises.
         seconds, limit_s = self._coordinator.elapsed_s, self._coordinator.spec.budget.seconds
         if limit_s is None:
             fraction = self._done / max(self._total, 1)
@@ -98,28 +98,28 @@ def print_summary(
     if verbose:
         _print_details(console, summary)
     groups = [group for group in summary.groups if verbose or group.verdict != TOLERATED]
-    leading = _leading_groups(summary, groups)
+    failures_on_top = _leading_groups(summary, groups)
     console.print()
     if planted := wording.planted_bugs(summary):
         console.print(planted, style="bold")
-    _print_groups(console, leading, store, verbose=verbose)
+    _print_groups(console, failures_on_top, store, verbose=verbose)
 
     colour = COLOURS.get(summary.verdict, "yellow" if summary.verdict == KNOWN else "magenta")
     console.print(wording.headline(summary), style=f"bold {colour}")
-    if not leading:
+    if not failures_on_top:
         for line in (*wording.overview_lines(summary), *_known_lines(summary)):
             console.print(f"  {line}")
     for line in wording.earlier_lines(summary):
         console.print(f"  {line}")
-    # Stopping at a failure is what the user asked for.
+    # Say why it ended only if that left work undone; with ENOUGH_FAILURES, the user asked to stop.
     if verbose or summary.ending in (EndReason.BUDGET_SPENT, EndReason.INTERRUPTED):
         console.print(f"  {wording.describe_end_reason(summary)}", style="yellow")
 
-    if verbose or not leading:
+    if verbose or not failures_on_top:
         warnings = wording.warnings(summary, with_routine=verbose)
         for line in warnings if verbose else first_warnings(warnings):
             console.print(line, style="yellow")
-        if others := [group for group in groups if group not in leading]:
+        if others := [group for group in groups if group not in failures_on_top]:
             console.print()
             _print_groups(console, others, store, verbose=verbose)
 

@@ -12,7 +12,7 @@ from rich.table import Table
 from rich.text import Text
 
 PRINT_INTERVAL_S: Final = 60.0
-"""Without a terminal, a line of progress is printed after this many seconds."""
+"""Without a terminal, a line of progress is printed after this many seconds; a guess."""
 
 _BAR_WIDTH: Final = 16
 

@@ -28,7 +28,7 @@ from hearsay.report.wording import shorten
 from hearsay.store.store import RunDirectory, RunStore
 from hearsay.system_under_test.programs.processes.child import describe_exit
 from hearsay.worlds.live.deterministic.deterministic import replay_until
-from hearsay.worlds.live.deterministic.guest import EXEC_TIMEOUT_S
+from hearsay.worlds.live.deterministic.guest import EXEC_TIMEOUT_S, ExecResult
 from hearsay.worlds.live.deterministic.machine_record import read_machine
 from hearsay.worlds.make_run import make_run
 from hearsay.worlds.replay_diff import changes_since, first_difference
@@ -67,7 +67,7 @@ def replay_run(original: RunDirectory, store: Path, *, in_simulator: bool) -> Ex
         )
     elif record.is_exact:
         files_read = read_machine(replay).files if record.options.deterministic else None
-        if _compare_runs(original, replay, files_read, console):
+        if _agrees_or_print_difference(original, replay, files_read, console):
             digest = digest_of(replay.journal)[:12]
             console.print(f"The replay is identical to {name} (journal {digest}).", style="bold")
     return result.exit_code
@@ -97,7 +97,8 @@ def debug_run(run: RunDirectory) -> ExitCode:
         raise BadOption(
             "--pdb", f"the replay of {run.path} is {result.word}: no step breaks a rule"
         )
-    if (step := simulator.step_to_blame(plan, failure_of(verdict).leading[-1])) is None:
+    most_specific = failure_of(verdict).leading[-1]  # The wrong step, if that is known.
+    if (step := simulator.step_to_blame(plan, most_specific)) is None:
         raise BadOption("--pdb", f"no step of a node is to blame; see {run.command('log')}")
 
     console = Terminal()
@@ -123,28 +124,26 @@ def replay_and_inspect(original: RunDirectory, store: Path, until: str, command:
     with console.status(f"replaying up to {format_seconds(at_ns)}"):
         command_result, files_read = replay_until(original, at_ns, command, target)
 
-    is_same = _compare_runs(original, target, files_read, console, until_ns=at_ns)
+    is_same = _agrees_or_print_difference(original, target, files_read, console, until_ns=at_ns)
     identical = "; until then the replay is identical to the original" if is_same else ""
     console.print(f"Stopped at {format_seconds(at_ns)}{identical}.", style="bold")
     console.print(f"files   {short_path(target.nodes)}")
 
-    # ``command_result`` has the command's output and its exit code.
-    if command_result is not None and (output := command_result[0]):
-        print_text(output.removesuffix("\n"))
+    if command_result is not None and command_result.output:
+        print_text(command_result.output.removesuffix("\n"))
     if command and (problem := _command_problem(command_result)):
         console.print(f"The command {problem}.", style="yellow")
         return ExitCode.ENVIRONMENT
     return ExitCode.VALID if is_same else ExitCode.INCONCLUSIVE
 
 
-def _command_problem(result: tuple[str, int | None] | None) -> str:
-    """Say how the command of ``--exec`` failed, given its output and exit code; else ""."""
+def _command_problem(result: ExecResult | None) -> str:
+    """Say how the command of ``--exec`` failed; else ""."""
     if result is None:
         return "gave no result: the replay ended before it did"
-    _, code = result
-    if code is None:
+    if result.exit_code is None:
         return f"did not end within {EXEC_TIMEOUT_S:g} s"
-    return "" if code == 0 else describe_exit(code)
+    return "" if result.exit_code == 0 else describe_exit(result.exit_code)
 
 
 def parse_until_ns(run: RunDirectory, store: Path, until: str) -> int:
@@ -176,7 +175,7 @@ def _check_until(run: RunDirectory, at_ns: int, *, has_command: bool) -> None:
         )
 
 
-def _compare_runs(
+def _agrees_or_print_difference(
     original: RunDirectory,
     replay: RunDirectory,
     files_read: dict[str, str] | None,

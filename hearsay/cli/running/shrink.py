@@ -27,13 +27,19 @@ def shrink_run(run: RunDirectory, store: Path, options: ShrinkOptions) -> ExitCo
     if options.jobs > 1 and run.read_record().is_simulated:
         raise BadOption("--jobs", "a simulated run is shrunk in one process; leave it out")
     console = Terminal()
-    started_s, budget_s = monotonic_seconds(), options.seconds or DEFAULT_BUDGET_S
+    started_s = monotonic_seconds()
+    budget_s = options.seconds or DEFAULT_BUDGET_S
+
+    def seconds_left() -> float:
+        # The built-in cluster is tried in the simulator first.  If that uses up the budget without
+        # finding the failure, the live trials still get half a budget more (a guess).
+        return max(budget_s / 2, started_s + budget_s - monotonic_seconds())
+
     with interrupted_once():
         with ProgressLine(console) as line:
             options = replace(
                 options,
-                # If a simulator has used up the time in vain, live trials still get half of it.
-                seconds_left=lambda: max(budget_s / 2, started_s + budget_s - monotonic_seconds()),
+                seconds_left=seconds_left,
                 on_note=lambda note: console.print(note, style="dim"),
                 on_progress=lambda message: line.show(monotonic_seconds() - started_s, message),
             )
@@ -43,16 +49,17 @@ def shrink_run(run: RunDirectory, store: Path, options: ShrinkOptions) -> ExitCo
 
 def _print_result(shrunk: Shrunk, console: Console) -> ExitCode:
     _print_search(shrunk, console)
-    if shrunk.run is None or (files := shrunk.run.directory) is None:
+    if shrunk.run is None or (directory := shrunk.run.directory) is None:
         return ExitCode.INVALID if shrunk.original_always_fails else ExitCode.INCONCLUSIVE
 
     console.print()
-    written = {"faults": files.schedule_toml, "test": files.regression_test}
+    written = {"faults": directory.schedule_toml, "test": directory.regression_test}
     lines = [f"{name:8}{short_path(path)}" for name, path in written.items() if path.exists()]
     if shrunk.end_reason:  # The search stopped early, so show the command that continues it.
+        # Without --anomaly, shrinking keeps the first signature.
         is_headline = shrunk.run.signatures[:1] == (shrunk.anomaly,)
-        kept = () if is_headline else ("--anomaly", shrunk.anomaly)
-        lines.append(f"shrink  {files.command('shrink', *kept)}")
+        anomaly_option = () if is_headline else ("--anomaly", shrunk.anomaly)
+        lines.append(f"shrink  {directory.command('shrink', *anomaly_option)}")
     print_run_summary(shrunk.run, console, lines)
     return ExitCode.INVALID
 

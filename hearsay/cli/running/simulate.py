@@ -19,7 +19,7 @@ from hearsay.options.parsing import refuse_ineffective
 from hearsay.report.text import COLOURS
 
 CHECK_SECONDS: Final = 60.0
-"""The time for the check of one simulated run."""
+"""The time for the check of one simulated run; a guess."""
 
 
 def run_seeds(
@@ -37,7 +37,7 @@ def run_seeds(
     if count > TASKS_MAX:
         raise BadOption("--seeds", f"{seeds!r} holds more than {TASKS_MAX:,} seeds")
 
-    matrix = Matrix(world="simulated", seeds=seeds, explore=explore, **options.given)
+    matrix = Matrix(world="simulated", seeds=seeds, explore=explore, **options.raw_options)
     check_matrix(matrix)
     refuse_ineffective(*combinations(matrix))
     spec = Spec(

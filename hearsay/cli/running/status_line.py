@@ -36,6 +36,7 @@ from hearsay.histories.text.formatting import list_names
 from hearsay.options.options import RunOptions
 
 REFRESH_HZ: Final = 4
+"""How often the line is drawn again; a guess."""
 
 WAIT_MIN_S: Final = 2.5
 """Without a terminal, a wait is printed once it has lasted this long.  The phases at the end of a

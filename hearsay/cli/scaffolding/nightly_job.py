@@ -52,18 +52,22 @@ def write_nightly(
 
     # If the usual names of the files are taken by another system's job, they get this label.
     label = re.sub(r"[^A-Za-z0-9]+", "_", f"{subdir}/{target.system.replace('.py', '')}").strip("_")
-    system = json.dumps(target.system, ensure_ascii=False)
-    campaign = _choose_path(folder / "nightly.toml", f"nightly-{label}.toml", marker=system)
+    # A JSON string is also a valid literal in TOML, YAML and Python.
+    quoted_system = json.dumps(target.system, ensure_ascii=False)
+    campaign = _choose_path(
+        folder / "nightly.toml", f"nightly-{label}.toml", must_mention=quoted_system
+    )
     _write_if_absent(
-        campaign, _render("campaign", system=system, deterministic=json.dumps(deterministic))
+        campaign, _render("campaign", system=quoted_system, deterministic=json.dumps(deterministic))
     )
     known = folder / "known-failures.toml"
     _write_if_absent(known, _render("known"))
-    campaign_name = json.dumps(campaign.name)
-    noxfile = _choose_path(folder / "noxfile.py", f"noxfile_{label}.py", marker=campaign_name)
-    _write_if_absent(noxfile, _render("noxfile", campaign=campaign_name))
-    kernel = _render("kernel").decode() if deterministic else ""
-    install_notes = _write_workflow(target, root, noxfile, label, kernel)
+    quoted_campaign = json.dumps(campaign.name)
+    noxfile = _choose_path(
+        folder / "noxfile.py", f"noxfile_{label}.py", must_mention=quoted_campaign
+    )
+    _write_if_absent(noxfile, _render("noxfile", campaign=quoted_campaign))
+    install_notes = _write_workflow(target, root, noxfile, label, deterministic=deterministic)
 
     needed = [*filter(None, [file]), campaign, known, noxfile, *root.glob(".github/**/hearsay*")]
     steps += _final_steps(noxfile, needed, deterministic=deterministic)
@@ -89,12 +93,9 @@ def _write_starter(starter: str, file: Path) -> list[str]:
 
 
 def _write_workflow(
-    target: NamedSystem, root: Path, noxfile: Path, label: str, kernel: str
+    target: NamedSystem, root: Path, noxfile: Path, label: str, *, deterministic: bool
 ) -> list[str]:
-    """Write the workflow, and the wheel if it needs one; return lines on how it gets Hearsay.
-
-    ``kernel`` has the steps that deterministic runs need.
-    """
+    """Write the workflow, and the wheel if it needs one; return lines on how it gets Hearsay."""
     installed = metadata.distribution("hearsay")
     subdir = target.folder.relative_to(root)
     url = install_url(installed)
@@ -105,20 +106,22 @@ def _write_workflow(
 
     nox = _nox_command(noxfile, root)
     workflow = _choose_path(
-        root / ".github/workflows/hearsay.yml", f"hearsay-{label}.yml", marker=nox
+        root / ".github/workflows/hearsay.yml", f"hearsay-{label}.yml", must_mention=nox
     )
-    requirements = dict.fromkeys(str(folder / "requirements.txt") for folder in (Path(), subdir))
-    projects = dict.fromkeys(str(folder / "pyproject.toml") for folder in (Path(), subdir))
-    found = shlex.join(name for name in projects if (root / name).is_file())
+    requirements_files = _in_root_and_subdir("requirements.txt", subdir)
+    projects = _in_root_and_subdir("pyproject.toml", subdir)
+    existing_pyprojects = shlex.join(name for name in projects if (root / name).is_file())
     text = _render(
         "workflow",
         name=json.dumps(workflow.stem),
         python=f"{sys.version_info.major}.{sys.version_info.minor}",
         requirement=shlex.quote(f"hearsay{extra} @ {url}" if url else f"./{wheel}{extra}"),
-        requirements=shlex.join(requirements),
-        pyproject=_render("pyproject", files=found).decode() if found else "",
+        requirements=shlex.join(requirements_files),
+        pyproject=_render("pyproject", files=existing_pyprojects).decode()
+        if existing_pyprojects
+        else "",
         nox=nox,
-        kernel=kernel,
+        kernel=_render("kernel").decode() if deterministic else "",
         folder=shlex.quote(str(subdir)),
         runs=shlex.quote(str(subdir / "runs")),
         store=glob.escape(str(subdir / "runs")),
@@ -132,6 +135,10 @@ def _write_workflow(
         _write_if_absent(root / wheel, pack_wheel(installed))
         return ["The workflow installs Hearsay from that wheel, because it is not on PyPI.", ""]
     return []
+
+
+def _in_root_and_subdir(name: str, subdir: Path) -> list[str]:
+    return [name] if subdir == Path() else [name, str(subdir / name)]
 
 
 def _final_steps(noxfile: Path, needed: list[Path], *, deterministic: bool) -> list[str]:
@@ -157,9 +164,12 @@ def _is_ignored(path: Path) -> bool:
     return False
 
 
-def _choose_path(default: Path, fallback: str, *, marker: str) -> Path:
-    """Return ``default``, unless a file there serves something else: it lacks ``marker``."""
-    if not os.path.lexists(default) or _file_contains(default, marker):
+def _choose_path(default: Path, fallback: str, *, must_mention: str) -> Path:
+    """Return ``default``, unless another job has it.
+
+    For example, if nightly.toml does not mention our system, say so and use ``fallback`` instead.
+    """
+    if not os.path.lexists(default) or _file_contains(default, must_mention):
         return default
     print_text(f"kept   {_display_path(default)} (it serves something else)")
     return default.with_name(fallback)

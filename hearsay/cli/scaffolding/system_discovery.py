@@ -44,7 +44,8 @@ def find_system(given: str | None) -> NamedSystem:
         )
     if file.suffix != ".py":
         raise BadInput(f"name a FILE.py or a bundled system: {not_one_of(given, SYSTEMS)}")
-    if name or file.is_symlink() or file.exists():
+    will_write_starter = not name and not (file.is_symlink() or file.exists())
+    if not will_write_starter:
         name = name or "system"
         if name not in _symbols(file).get_identifiers():
             raise BadInput(
@@ -71,7 +72,8 @@ def _only_system_file() -> str:
 
 
 def _is_system_file(path: Path) -> bool:
-    with suppress(BadInput, KeyError):
+    """Return whether the file assigns ``system`` and mentions Hearsay."""
+    with suppress(BadInput, KeyError):  # ``lookup`` raises the latter if there is no such name.
         return _symbols(path).lookup("system").is_assigned() and b"hearsay" in path.read_bytes()
     return False
 

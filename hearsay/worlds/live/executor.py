@@ -62,11 +62,14 @@ STEP_TIMEOUT_S: Final = 40.0
 
 A step that hangs must not delay the healing of other faults. But a step may have to start a node,
 so the limit is longer than a usual start; a slower one goes on by itself.  The system's
-``stop_timeout_s`` is added.
+``stop_timeout_s`` is added.  The value is a guess.
 """
 
 EARLY_CRASHES_MAX: Final = 30
-"""A run ends once its client has crashed in this many calls before the first fault."""
+"""A run ends once its client has crashed in this many calls before the first fault; a guess."""
+
+_DISK_CHECK_INTERVAL_NS: Final = SECOND // 4
+"""How often the run looks whether the real disk is full; a guess."""
 
 _CLIENT_TROUBLES: Final = {
     Code.CLIENT_STARTING: (
@@ -105,6 +108,7 @@ class LiveRun(RunListener):
         self._before_batch = before_batch
         self._clients: dict[ProcessId, RoutedClient] = {}
         self._completions: list[tuple[int, ProcessId, Outcome]] = []
+        """(monotonic time, process, outcome) of the calls that the driver has not been told of."""
         self._closing: set[asyncio.Task[None]] = set()
         self._nemesis = NemesisRunner(
             driver=driver,
@@ -122,16 +126,16 @@ class LiveRun(RunListener):
         self._paused_ns = paused_ns()
         self._failure: BaseException | None = None
         self._abort_reason: str | None = None
-        self._interrupts: set[str] = set()
+        self._interrupt_reasons: set[str] = set()
         self.is_signalled = False
         """Whether the first interrupt of the run came from a signal."""
-        self._connect_hangs = 0
+        self._connect_hangs_in_a_row = 0
         self._has_injected = False
-        self._early_crashes = 0
-        self._has_warned = False
+        self._crashes_before_first_fault = 0
+        self._has_noted_connect_hang = False
         self._next_shortage_check_ns = 0
         self._next_disk_check_ns = 0
-        self._starting: Collection[NodeId] = []
+        self._starting_nodes: Collection[NodeId] = []
         self._preemption: Callable[[], Awaitable[None]] | None = None
         self._announced_phase: Phase | None = None
         self._announced_deadline = Nanos(0)
@@ -167,8 +171,11 @@ class LiveRun(RunListener):
                 client.abandon()
             closing = (client.close() for client in self._clients.values())
             await asyncio.gather(*closing, *self._closing, return_exceptions=True)
-        # Any other reason means that one of Hearsay's own generators has raised an error.
-        is_expected = self._abort_reason in self._interrupts or self._driver.user_error is not None
+        # A run may be aborted by ``interrupt``, or by an error in the user's generator.  Any other
+        # abort means that one of Hearsay's own generators has raised an error.
+        is_expected = (
+            self._abort_reason in self._interrupt_reasons or self._driver.user_error is not None
+        )
         if self._abort_reason is not None and not is_expected:
             raise EnvironmentFailure(
                 f"a bug in Hearsay, so there is no verdict: {self._abort_reason}"
@@ -177,12 +184,12 @@ class LiveRun(RunListener):
 
     def interrupt(self, reason: str) -> None:
         """Make no more calls, heal all faults, and finish."""
-        self._interrupts.add(reason)
+        self._interrupt_reasons.add(reason)
         self._apply_and_wake(self._driver.interrupt(reason, self._clock.now()))
 
     def interrupt_by_signal(self) -> None:
         """Handle SIGINT or SIGTERM."""
-        if not self._interrupts:
+        if not self._interrupt_reasons:
             self.is_signalled = True
         self.interrupt("interrupted")
 
@@ -206,13 +213,13 @@ class LiveRun(RunListener):
 
     def on_log_alarm(self, node: str, line: str, pattern: str) -> None:
         """Record that a node has logged a line that matches an alarm pattern."""
-        now = self._record_interference(NodeId(node))
+        now = self._journal_interference_and_get_time(NodeId(node))
         alarm = LogAlarm(time=now, node=node, line=line, pattern=pattern)
         self._apply_and_wake(self._driver.record_trouble(alarm))
 
     def on_failed_assertion(self, node: NodeId, assertion: Assertion) -> None:
         """Record that a node has violated ``assertion``, even after the driver has finished."""
-        now = self._record_interference(node, disk_errors=False)
+        now = self._journal_interference_and_get_time(node, disk_errors=False)
         self._record_trouble(assertion.as_event(node, now))
 
     def on_leader(self, leader: str) -> None:
@@ -231,7 +238,7 @@ class LiveRun(RunListener):
     def _next_batch(self) -> list[Effect]:
         """Report the calls that have ended; return the effects of that, and all that are due."""
         self._check_disk()
-        effects = self._record_pauses()
+        effects = self._pause_effects()
         completions = sorted(self._completions)
         self._completions = []
         for at_ns, process, outcome in completions:
@@ -242,7 +249,8 @@ class LiveRun(RunListener):
         while True:  # At a high rate, more calls fall due while the driver makes these.
             *due, last = self._driver.poll(self._clock.now())
             effects += (*due, last)
-            if not (due and isinstance(last, WaitUntil) and last.time <= self._clock.now()):
+            is_more_due = due and isinstance(last, WaitUntil) and last.time <= self._clock.now()
+            if not is_more_due:
                 return effects
 
     def _announce_phase(self) -> None:
@@ -258,20 +266,20 @@ class LiveRun(RunListener):
     def _check_disk(self) -> None:
         """Journal a full disk even if all calls succeed, because a node may ignore its errors."""
         if (now := self._clock.now()) >= self._next_disk_check_ns:
-            self._next_disk_check_ns = now + SECOND // 4
-            for interference in self._system.full_disk(now):
+            self._next_disk_check_ns = now + _DISK_CHECK_INTERVAL_NS
+            for interference in self._system.newly_full_disk(now):
                 self._record_trouble(interference)
 
-    def _record_pauses(self) -> list[Effect]:
+    def _pause_effects(self) -> list[Effect]:
         previous_ns = self._paused_ns
         self._paused_ns = paused_ns()
         if self._paused_ns == previous_ns:
             return []
         return [*self._driver.record_pause(self._paused_ns - previous_ns, self._clock.now())]
 
-    def _record_interference(self, *nodes: NodeId, disk_errors: bool = True) -> Nanos:
+    def _journal_interference_and_get_time(self, *nodes: NodeId, disk_errors: bool = True) -> Nanos:
         """Journal why Hearsay may have caused the present trouble of ``nodes``; return the time."""
-        self._apply_effects(self._record_pauses())
+        self._apply_effects(self._pause_effects())
         now = self._clock.now()
         found = self._system.side_effects(nodes, now, disk_errors=disk_errors)
         for interference in (*found, *self._system.shortages(now)):
@@ -332,7 +340,7 @@ class LiveRun(RunListener):
 
     def _record_route(self, process: ProcessId) -> None:
         client = self._clients.get(process)
-        if self._system.names_nodes_of_calls and client and client.last_node:
+        if self._system.clients_keep_to_their_node and client and client.last_node:
             self._driver.record_route(process, self._system.names.index(NodeId(client.last_node)))
 
     def _apply_and_wake(self, effects: tuple[Effect, ...]) -> None:
@@ -370,7 +378,8 @@ class LiveRun(RunListener):
         # An acknowledged write shows that the node has recovered from a disk fault.  Of the steps
         # of a transaction, only the writes have no answer, so fewer values than steps mean a write.
         steps = len(call.micro) if type(call) is Txn else 1
-        if type(outcome) is Ok and len(outcome.values) < steps and process in self._clients:
+        acknowledges_write = type(outcome) is Ok and len(outcome.values) < steps
+        if acknowledges_write and process in self._clients:
             self._system.disks.record_ack(NodeId(self._clients[process].last_node), sent_ns)
         self._record_route(process)  # A new client knows its node only once it has connected.
         self._completions.append((at_ns, process, outcome))
@@ -402,27 +411,27 @@ class LiveRun(RunListener):
         """End the run if the client keeps crashing before any fault, since it cannot be valid."""
         if isinstance(outcome, Ok) or outcome.code is not Code.CLIENT_CRASHED or self._has_injected:
             return
-        self._early_crashes += 1
-        if self._early_crashes == EARLY_CRASHES_MAX:
+        self._crashes_before_first_fault += 1
+        if self._crashes_before_first_fault == EARLY_CRASHES_MAX:
             problem = f"{outcome.reason}; your client crashed in {EARLY_CRASHES_MAX} calls"
             # The report writes to the journal, so it must wait for the events of this batch.
             asyncio.get_running_loop().call_soon(self._system.guarded.report_crashes, problem)
 
     def _connect_hang_notes(self, completed: Completed) -> list[Note]:
-        """Return a note, once, if the calls of all clients in a row have timed out connecting."""
+        """Return a note, once, if as many calls in a row hung in connect() as there are clients."""
         if type(completed.outcome) is Ok:
-            self._connect_hangs = 0
+            self._connect_hangs_in_a_row = 0
         elif self._clients[completed.process].connecting:
-            self._connect_hangs += 1
+            self._connect_hangs_in_a_row += 1
 
-        if self._has_warned or self._connect_hangs < len(self._clients):
+        if self._has_noted_connect_hang or self._connect_hangs_in_a_row < len(self._clients):
             return []
         if self._driver.phase is not Phase.MAIN:
             return []
-        if self._system.is_down_or_paused():
+        if self._system.are_all_client_nodes_inactive():
             return []  # No client could connect, so the clients are not to blame.
 
-        self._has_warned = True
+        self._has_noted_connect_hang = True
         when = f"at {completed.time / 1e9:.1f} s, so nothing was tested meanwhile"
         text = (
             f"all client programs were starting or busy with calls that had timed out {when}"
@@ -487,7 +496,11 @@ class LiveRun(RunListener):
                 seconds = max(0, until - now()) / 1e9
                 state = await self._system.settle(seconds)
                 settled = state.reason is None
-                time = now() if settled else self._record_interference(*self._system.names)
+                time = (
+                    now()
+                    if settled
+                    else self._journal_interference_and_get_time(*self._system.names)
+                )
                 detail = state.reason or state.summary
                 self._apply_and_wake(
                     self._driver.record_lag(detail, time, caught_up=settled, waits=state.waits)
@@ -496,14 +509,15 @@ class LiveRun(RunListener):
                 assert_never(step)
 
     def on_starting(self) -> None:
-        if (starting := self._system.nodes.starting()) != self._starting:
-            self._starting = starting
+        """Tell the driver which nodes are starting, if that has changed."""
+        if (starting := self._system.nodes.starting()) != self._starting_nodes:
+            self._starting_nodes = starting
             self._apply_and_wake(self._driver.record_starting(starting, self._clock.now()))
 
     def on_death(
         self, node: str, status: str, last_lines: tuple[str, ...], exit_status: int | str | None
     ) -> None:
-        now = self._record_interference(NodeId(node))
+        now = self._journal_interference_and_get_time(NodeId(node))
         self._record_absent()
         self._apply_and_wake(
             self._driver.record_node_death(node, status, last_lines, now, exit_status=exit_status)

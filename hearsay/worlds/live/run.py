@@ -78,7 +78,7 @@ async def run_live(
         before_batch: See ``LiveRun``.
 
     Returns:
-        The reason why the run is incomplete ("interrupted"), or ``None`` if it is complete.
+        Why the run ended early, or ``None`` if it is complete.
 
     Raises:
         BadInput: The workload does not support ``stop_on_violation``, or the system sends what
@@ -89,8 +89,8 @@ async def run_live(
         UnwritableHistory: The journal could not be written.
     """
     options, workload, schedule = plan.options, plan.workload, plan.schedule
-    system = _call_for_run(plan.system, options)
-    monitor = monitor_for(workload.name, plan.checkers) if stop_on_violation else None
+    system = _configured_for_run(plan.system, options)
+    online_checker = monitor_for(workload.name, plan.checkers) if stop_on_violation else None
     run.schedule.write_bytes(schedules.encode(schedule))
     streams = RandomStreams(options.seed)
     driver = _make_driver(plan, system, streams)
@@ -102,8 +102,8 @@ async def run_live(
             plan, run, system, driver=driver, clock=clock, rng=rng, resources=resources
         )
         stopper = None
-        if monitor is not None:
-            stopper = StopOnViolation(watcher, monitor, live_system.channel.interrupt)
+        if online_checker is not None:
+            stopper = StopOnViolation(watcher, online_checker, live_system.channel.interrupt)
 
         with (
             _open_journal(plan, run, driver, live_system, clock) as journal,
@@ -117,7 +117,7 @@ async def run_live(
                 await _await_first_settling(options, run, live_system)
                 await live_system.connect_first_clients(driver.concurrency)
 
-                live = LiveRun(
+                executor = LiveRun(
                     driver=driver,
                     system=live_system,
                     schedule=schedule,
@@ -127,15 +127,15 @@ async def run_live(
                     watcher=stopper or watcher,
                     before_batch=before_batch,
                 )
-                live_system.events.start(_trigger_types(schedule), live.fire_triggers)
+                live_system.events.start(_trigger_types(schedule), executor.fire_triggers)
                 if live_system.nodes.reports_leader():
-                    await stack.enter_async_context(observer.watching_leader(live.on_leader))
-                on_begin(live, live_system)
+                    await stack.enter_async_context(observer.watching_leader(executor.on_leader))
+                on_begin(executor, live_system)
 
-                abort_reason = await _run_interruptibly(live)
+                abort_reason = await _run_interruptibly(executor)
                 await live_system.polling.finish(may_wait=abort_reason is None)
                 journal.write(*observer.warnings(), *live_system.usage_notes())
-        _raise_user_error(live_system, is_complete=abort_reason is None)
+        _raise_if_nothing_to_check(live_system, is_complete=abort_reason is None)
     except (HarnessInterference, _FailedAtStart) as error:
         return Incomplete(str(error), EarlyEnd.ABORTED)
     except NeedsHosts as error:
@@ -149,7 +149,7 @@ async def run_live(
     write_trace_digests(run)
     if user_error := driver.user_error or (stopper and stopper.user_error):
         raise user_error
-    return _early_end(live, live_system, abort_reason)
+    return _early_end(executor, live_system, abort_reason)
 
 
 def _make_driver(plan: LivePlan, system: System, streams: RandomStreams) -> Driver:
@@ -171,14 +171,16 @@ def _trigger_types(schedule: Schedule) -> set[type[Trigger]]:
 
 
 def _early_end(
-    live: LiveRun, live_system: LiveSystem, abort_reason: str | None
+    executor: LiveRun, live_system: LiveSystem, abort_reason: str | None
 ) -> Incomplete | None:
     """Return why the run is incomplete, or ``None`` if it is complete."""
-    if live_system.guarded.user_error is not None:
+    if live_system.guarded.user_error is not None:  # It came after answers that can be checked.
         return Incomplete(live_system.guarded.user_error, EarlyEnd.USER_ERROR)
     if abort_reason is None:
         return None
-    return Incomplete(abort_reason, EarlyEnd.INTERRUPTED if live.is_signalled else EarlyEnd.ABORTED)
+    return Incomplete(
+        abort_reason, EarlyEnd.INTERRUPTED if executor.is_signalled else EarlyEnd.ABORTED
+    )
 
 
 @contextmanager
@@ -214,12 +216,17 @@ class _FailedAtStart(Exception):
 def _journaling_last_assertions(
     live_system: LiveSystem, journal: JournalWriter, clock: RunClock
 ) -> Iterator[None]:
-    """Journal the violations that are found when the nodes have ended."""
+    """Journal the assertions that nodes violated as they shut down.
+
+    If the system failed to start and a node violated one, raise ``_FailedAtStart``.
+    """
     try:
         yield
     except (LiveError, EnvironmentFailure) as error:
-        has_begun = live_system.channel.has_begun
-        if has_begun or not (violations := live_system.assertions.new_violations()):
+        if live_system.channel.has_begun:
+            raise
+        violations = live_system.assertions.new_violations()
+        if not violations:
             raise
         journal.write(*(failed.as_event(node, clock.now()) for node, failed in violations))
         raise _FailedAtStart(str(error)) from error
@@ -261,7 +268,7 @@ def _journaling_user_error(
         journal.write(Note(time=clock.now(), text=str(problem), topic="user-error"))
 
 
-def _raise_user_error(live_system: LiveSystem, *, is_complete: bool) -> None:
+def _raise_if_nothing_to_check(live_system: LiveSystem, *, is_complete: bool) -> None:
     """Raise ``UserCodeFailed`` if the user's code has left the ended run nothing to check."""
     live_system.guarded.raise_user_error()
     if is_complete and not live_system.guarded.has_node_died:  # A death explains silence.
@@ -275,26 +282,28 @@ def _store_actual_schedule(plan: LivePlan, run: RunDirectory, driver: Driver) ->
             write_atomically(run.schedule, schedules.encode(actual_schedule(plan.schedule, driver)))
 
 
-async def _await_first_settling(options: RunOptions, run: RunDirectory, system: LiveSystem) -> None:
-    """Wait until ``system`` has settled: a system that never worked cannot be tested.
+async def _await_first_settling(
+    options: RunOptions, run: RunDirectory, live_system: LiveSystem
+) -> None:
+    """Wait until the system has settled: a system that never worked cannot be tested.
 
     Raises:
         UserCodeFailed: The user's code is wrong.
         EnvironmentFailure: The system did not settle in time.
     """
-    timeout_s = recovery_timeout_s(system.guarded.system)
-    reason = (await system.settle(timeout_s)).reason
-    await system.polling.catch_up()  # The first fault may aim at the leader.
-    system.guarded.raise_user_error()
+    timeout_s = recovery_timeout_s(live_system.guarded.system)
+    reason = (await live_system.settle(timeout_s)).reason
+    await live_system.polling.catch_up()  # The first fault may aim at the leader.
+    live_system.guarded.raise_user_error()
     if reason is not None and options.bug is None:  # A planted bug may well be the reason.
         raise EnvironmentFailure(
             f"the system was not ready for the test within {timeout_s:g} s of its start"
-            f" (recovery_timeout_s), so nothing was tested: {system.with_election(reason)}; see"
-            f" the logs in {run.nodes}"
+            f" (recovery_timeout_s), so nothing was tested:"
+            f" {live_system.with_no_leader_hint(reason)}; see the logs in {run.nodes}"
         )
 
 
-def _call_for_run(system: System, options: RunOptions) -> System:
+def _configured_for_run(system: System, options: RunOptions) -> System:
     system = copy.copy(system)
     with wrap_user_errors("error in your code: for_run()", system.for_run):
         configured: object = call_with_watchdog(
@@ -348,19 +357,19 @@ def _raise_nofile_limit() -> None:
     resource.setrlimit(resource.RLIMIT_NOFILE, (hard, hard))
 
 
-async def _run_interruptibly(live: LiveRun) -> str | None:
-    """Run ``live`` until it ends or gets SIGINT or SIGTERM; return why it is incomplete, if it is.
+async def _run_interruptibly(executor: LiveRun) -> str | None:
+    """Run ``executor`` until it ends or gets SIGINT or SIGTERM; return why it is incomplete.
 
     Later signals are ignored until the event loop is closed: stopping the nodes takes seconds, and
     the run cannot be checked if that is interrupted.
     """
     if threading.current_thread() is not threading.main_thread():
-        return await live.run()  # Only the main thread can handle signals.
+        return await executor.run()  # Only the main thread can handle signals.
     loop = asyncio.get_running_loop()
     for signum in (signal.SIGINT, signal.SIGTERM):
-        loop.add_signal_handler(signum, live.interrupt_by_signal)
+        loop.add_signal_handler(signum, executor.interrupt_by_signal)
     try:
-        return await live.run()
+        return await executor.run()
     finally:
         for signum in (signal.SIGINT, signal.SIGTERM):
             loop.add_signal_handler(signum, lambda: None)

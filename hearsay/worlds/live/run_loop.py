@@ -17,7 +17,10 @@ T = TypeVar("T")
 
 TICK_NS: Final = 100_000_000
 PAUSE_MIN_NS: Final = 1_000_000_000
-"""The loop reads its clock at least at each tick, so a gap of this length is a *pause*."""
+"""The loop reads its clock at least at each tick, so a gap of this length is a *pause*.
+
+Both values are guesses.
+"""
 
 
 class RunLoop(HostLoop):

@@ -51,6 +51,7 @@ from hearsay.worlds.pool import Pool, WorkerDied
 from hearsay.worlds.run_result import RunResult, analyze_run
 from hearsay.worlds.world import RunWatcher, ShrinkOptions, Shrunk, World
 
+# The numbers of this module are guesses.
 DEFAULT_BUDGET_S: Final = 1500.0
 """The default budget, in seconds on the clock."""
 JOBS_MAX: Final = 8
@@ -134,7 +135,7 @@ def simplify_live(
         on_tick=lambda: options.on_progress(message),
     )
     problem, advice = _problem_and_advice(found)
-    lost = f"{format_count(len(found.errors), 'more trial')} reached no verdict"
+    without_verdict = f"{format_count(len(found.errors), 'more trial')} reached no verdict"
     steps = () if found.best is None else found.best.schedule.describe().splitlines()
     return Shrunk(
         anomaly=found.anomaly,
@@ -149,7 +150,7 @@ def simplify_live(
         steps=tuple(steps),
         fault_kinds=() if found.run is None else tuple(dict.fromkeys(found.run.fault_sequence)),
         end_reason=found.end_reason,
-        warnings=tuple(f"{lost}; the last: {error}" for error in found.errors[-1:]),
+        warnings=(f"{without_verdict}; the last: {found.errors[-1]}",) if found.errors else (),
     )
 
 
@@ -201,16 +202,16 @@ def shrink_live(
     anomaly = target_signature(run, verdicts, anomaly)
     plan, original = _load_original(run)
     options = plan.options
-    symptom = violation_timing(anomaly, verdicts, read_journal(run.journal).events)
-    assert symptom is not None
+    timing = violation_timing(anomaly, verdicts, read_journal(run.journal).events)
+    assert timing is not None
 
     seed = machine_settings(options.machine, options.seed).seed if options.deterministic else None
-    search = LiveSearch(original, symptom, partial(_is_supported, plan, original), seed)
+    search = LiveSearch(original, timing, partial(_is_supported, plan, original), seed)
     jobs = jobs or (cpu_count() if options.deterministic else default_jobs())
     if overrides(plan.system, "address"):
         jobs = 1  # Trials would share nodes that run elsewhere, and a killed worker heals nothing.
 
-    state = ShrinkResult(
+    initial_state = ShrinkResult(
         anomaly=anomaly,
         original=original,
         best_counts=TrialCounts(),
@@ -219,12 +220,12 @@ def shrink_live(
     )
     with scratch_dir(store) as scratch:
         work = partial(_run_trial, world, options, anomaly, scratch)
-        result = _BestRunStore(store, campaign, state)
-        trials = _TrialScheduler(search, seconds, runs_max, jobs)
+        best_store = _BestRunStore(store, campaign, initial_state)
+        scheduler = _TrialScheduler(search, seconds, runs_max, jobs)
 
         def tick() -> None:
             on_tick()
-            trials.check_limits()
+            scheduler.check_limits()
 
         try:
             with Pool(
@@ -233,20 +234,20 @@ def shrink_live(
                 on_worker_death=_on_worker_lost if jobs > 1 else None,
                 on_tick=tick,
             ) as pool:
-                on_progress(state)
-                for trial, outcome in pool.imap_unordered(trials):
-                    trials.record(trial, outcome)
-                    on_progress(result.update(search, trials))
-                    trials.check_limits()
-            end_reason = trials.end_reason
+                on_progress(initial_state)
+                for trial, outcome in pool.imap_unordered(scheduler):
+                    scheduler.record(trial, outcome)
+                    on_progress(best_store.store_best(search, scheduler))
+                    scheduler.check_limits()
+            end_reason = scheduler.end_reason
         except _SearchStopped as ended:
             end_reason = str(ended)
         except KeyboardInterrupt:
             end_reason = "it was interrupted"
 
-        if trials.errors and not search.total.completed:
-            raise EnvironmentFailure(f"no trial reached a verdict: {trials.errors[-1]}")
-        return replace(result.update(search, trials), end_reason=end_reason)
+        if scheduler.errors and not search.total.completed:
+            raise EnvironmentFailure(f"no trial reached a verdict: {scheduler.errors[-1]}")
+        return replace(best_store.store_best(search, scheduler), end_reason=end_reason)
 
 
 def portable_test(
@@ -288,10 +289,10 @@ def _load_original(run: RunDirectory) -> tuple[LivePlan, Candidate]:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class _TrialOutcome:
-    """The end of a trial: ``error``, a pass, or a failure with its ``symptom`` and ``run``."""
+    """The end of a trial: ``error``, a pass, or a failure with its ``timing`` and ``run``."""
 
     error: str = ""
-    symptom: ViolationTiming | None = None
+    timing: ViolationTiming | None = None
     run: RunDirectory | None = None
     seconds: float = 0.0
 
@@ -307,7 +308,7 @@ class _TrialScheduler:
         self.failed: dict[Candidate, RunDirectory] = {}
         self.errors: list[str] = []
         self.end_reason = ""
-        self._is_late = False
+        self._only_measures = False
         """True once the rest of the budget is needed to measure how often the best run fails."""
         self._search = search
         self._seconds = seconds
@@ -323,10 +324,10 @@ class _TrialScheduler:
 
     def __next__(self) -> LiveTrial:
         runs_left = self._runs_max - self._search.total.started
-        self._keep_budget_for_measuring(runs_left)
+        self._switch_to_measuring_if_due(runs_left)
         if runs_left <= 0:
             raise StopIteration
-        trial = self._search.propose(measure_only=self._is_late)
+        trial = self._search.propose(measure_only=self._only_measures)
         if trial is None:
             raise StopIteration
 
@@ -335,17 +336,20 @@ class _TrialScheduler:
             raise _SearchStopped(_OUT_OF_BUDGET)
         return trial
 
-    def _keep_budget_for_measuring(self, runs_left: int) -> None:
-        """End the search once the last measurements need the rest, but at most half of all."""
+    def _switch_to_measuring_if_due(self, runs_left: int) -> None:
+        """Stop searching when the rest of the budget is needed to measure the best run.
+
+        At most half of the budget is reserved for that.
+        """
         best, measurements = self._search.best, self._search.measurements
         trial_s = 0 if best is None else self._expected_s(best)
         # One round more, since the trials under way must end first.
         measuring_s = trial_s * (math.ceil(measurements / self._jobs) + 1)
 
         if runs_left <= min(measurements, self._runs_max // 2):
-            self.end_reason, self._is_late = "it reached the limit of --runs", True
+            self.end_reason, self._only_measures = "it reached the limit of --runs", True
         elif self._deadline_s - monotonic_seconds() < min(measuring_s, self._seconds / 2):
-            self.end_reason, self._is_late = _OUT_OF_BUDGET, True
+            self.end_reason, self._only_measures = _OUT_OF_BUDGET, True
 
     def _expected_s(self, candidate: Candidate) -> float:
         return candidate.time_ns / 1e9 + self._overhead_s
@@ -361,7 +365,7 @@ class _TrialScheduler:
         self._overhead_s = max(overhead_s, (self._overhead_s + overhead_s) / 2)
         if outcome.run is not None:
             self.failed.setdefault(trial.candidate, outcome.run)
-        self._search.record(trial, outcome.symptom)
+        self._search.record(trial, outcome.timing)
 
     def check_limits(self) -> None:
         """Raise ``_SearchStopped`` if the time is up, or the system no longer runs at all."""
@@ -379,8 +383,9 @@ class _BestRunStore:
         self._campaign = campaign
         self._state = state
         self._stored: list[RunDirectory] = []
+        """The best run comes last; older or half-written ones before it are yet to be deleted."""
 
-    def update(self, search: LiveSearch, trials: _TrialScheduler) -> ShrinkResult:
+    def store_best(self, search: LiveSearch, trials: _TrialScheduler) -> ShrinkResult:
         """Store what the search has found, and return its state."""
         state = replace(self._state, errors=tuple(trials.errors))
         if (best := search.best) is not None:
@@ -453,13 +458,13 @@ def _outcome_of(result: RunResult, anomaly: str) -> _TrialOutcome:
         return _TrialOutcome(error=f"the run is incomplete: {result.incomplete.reason}")
     if result.exit_code is ExitCode.ENVIRONMENT:
         return _TrialOutcome(error=result.message)
-    if (symptom := violation_timing(anomaly, result.verdicts, result.events)) is None:
-        return _TrialOutcome()
+    if (timing := violation_timing(anomaly, result.verdicts, result.events)) is None:
+        return _TrialOutcome()  # It has passed.
     assert result.directory is not None
     if not result.options.inspector:
         # A database may write hundreds of megabytes in each trial.
         result.directory.delete_node_data()
-    return _TrialOutcome(symptom=symptom, run=result.directory)
+    return _TrialOutcome(timing=timing, run=result.directory)
 
 
 def _on_worker_lost(trial: LiveTrial, ended: WorkerDied) -> _TrialOutcome:
@@ -467,7 +472,7 @@ def _on_worker_lost(trial: LiveTrial, ended: WorkerDied) -> _TrialOutcome:
 
 
 def _is_supported(plan: LivePlan, original: Candidate, candidate: Candidate) -> bool:
-    """Return whether the system declares the size and the faults that ``original`` did not have.
+    """Return whether the system supports what is new in ``candidate``: its size and faults.
 
     Beyond its guarantee a system may show the same symptom, but for another reason.
     """

@@ -59,6 +59,7 @@ from hearsay.workloads.client_options import Contact
 from hearsay.workloads.shapes import Answers
 from hearsay.worlds.live.monitors.trigger_events import TriggerEventWatcher
 
+# The times and factors of this module are guesses.
 WATCH_INTERVAL_S: Final = 0.25
 """The seconds between two checks of which node leads, and of the nodes' logs and sockets."""
 
@@ -79,8 +80,8 @@ class LiveSystem:
         controls: What faults act on.
         harness_host: The host from which all nodes can be reached, if there are hosts.
         channel: Tells the run what happens at the nodes.
-        names_nodes_of_calls: False if clients look for a node that serves them, so that the node
-            that answers says nothing about the others.
+        clients_keep_to_their_node: False if clients look for a node that serves them (smart
+            clients, clients=leader).  An answer then does not show that their own node serves.
     """
 
     def __init__(
@@ -127,7 +128,7 @@ class LiveSystem:
             BadInput: Clients must follow the leader, but the system cannot name its leader.
         """
         self._routing = _effective_routing(system, routing)
-        self.names_nodes_of_calls: Final = (
+        self.clients_keep_to_their_node: Final = (
             not system.clients.smart and routing is not Contact.LEADER
         )
         self.names: Final = tuple(NodeId(f"n{number}") for number in range(nodes))
@@ -182,13 +183,17 @@ class LiveSystem:
         )
         self._alarms = AlarmScanner(self.logs, system.logs.alarms)
         self._make_injectors(faults, rng, time_scale)
+        self._targeted_resources = {resource_of(kind_of(fault)) for fault in faults}
+        self._has_read_only_faults = any(isinstance(fault, DiskReadOnly) for fault in faults)
+        self._has_full_disk_faults = any(isinstance(fault, DiskFull) for fault in faults)
 
         self._pending_connects: dict[int, list[Connections]] = {n: [] for n in range(nodes)}
         """The connections that closed clients were still making, by their contact node."""
         self._first_clients: dict[ProcessId, RoutedClient] = {}
         self._leader: str | None = None
         self._set_up_ns = 0
-        self._is_rebootstrap_due: Callable[[], bool] | None = None
+        self._rebootstrap_timer: Callable[[], bool] | None = None
+        """Returns true once no node has been ready for too long; ``None`` while some node is."""
         self._was_rebootstrapped = self._was_disk_full = False
         self._watch_tasks: list[asyncio.Task[None]] = []
         self._logging = ExitStack()
@@ -236,14 +241,12 @@ class LiveSystem:
             removed=operator.removed,
             channel=self.channel,
         )
-        self._targeted = {resource_of(kind_of(fault)) for fault in faults}
-        self._has_read_only_faults = any(isinstance(fault, DiskReadOnly) for fault in faults)
-        self._has_full_disk_faults = any(isinstance(fault, DiskFull) for fault in faults)
         self._clocks = clocks = Clocks(self.names, faults)
         self._supervisors = Supervisors(self.disks.handlers, clocks.handlers)
 
         roles = nodes_by_role(system)
-        self._client_nodes = [node for role in system.clients.roles for node in roles[role]]
+        in_client_roles = [node for role in system.clients.roles for node in roles[role]]
+        self._client_nodes = in_client_roles or self.names
         self.controls = Controls(
             names=self.names,
             nodes=nodes,
@@ -266,7 +269,7 @@ class LiveSystem:
             self.guarded.open()
             await self._start_cluster()
             await self.nodes.run_setup()
-            await self._await_restarts(is_setup_due=False)
+            await self._await_self_restarting_nodes(is_setup_due=False)
             await self.disks.record_baseline()
             self._set_up_ns = monotonic_ns()
             for poll in (
@@ -303,7 +306,9 @@ class LiveSystem:
             self._network.attach(node)
         await nodes.start(*self.names)
         await self._await_ready()
-        await self._await_restarts(is_setup_due=overrides(self.guarded.system, "setup"))
+        await self._await_self_restarting_nodes(
+            is_setup_due=overrides(self.guarded.system, "setup")
+        )
 
         start_s = round((self._clock.now() - began) / 1e9)
         nodes.finish_set_up(restart_timeout_min_s=RESTART_TIMEOUT_FACTOR * start_s)
@@ -315,14 +320,14 @@ class LiveSystem:
             if node in self.nodes.restarting():
                 return None
             reason = await self.nodes.not_ready_reason(node)
-            return reason and self.with_election(reason)
+            return reason and self.with_no_leader_hint(reason)
 
         ready_max_s = 2 * self.guarded.system.start_timeout_s
         await wait_all(
             self.nodes.wait_for(name, not_ready_reason, ready_max_s) for name in self.names
         )
 
-    async def _await_restarts(self, *, is_setup_due: bool) -> None:
+    async def _await_self_restarting_nodes(self, *, is_setup_due: bool) -> None:
         """Wait for the nodes that ``_await_ready`` has left out; see ``Nodes.await_restarts``."""
         if self.nodes.restarting():
             await self.nodes.await_restarts(is_setup_due=is_setup_due)
@@ -391,7 +396,7 @@ class LiveSystem:
         nodes = self._views.of_client(process, self.nodes.all, self.guarded.programs)
         # A smart client is called even while its node is down.
         serves = (lambda _: True) if self.guarded.system.clients.smart else self.nodes.is_serving
-        choose = self._node_selector(self._client_nodes or self.names, node_index)
+        choose = self._node_selector(self._client_nodes, node_index)
         return RoutedClient(self.guarded, nodes, serves, choose, self._pending_connects[node_index])
 
     def node_of(self, client: RoutedClient, outcome: Outcome) -> str:
@@ -440,9 +445,9 @@ class LiveSystem:
     async def follow_leader(self) -> None:
         """Send clients to the leader from now on, if it is known and serves clients."""
         leader = await self.nodes.leader()
-        self._leader = leader if leader in (self._client_nodes or self.names) else None
+        self._leader = leader if leader in self._client_nodes else None
 
-    # --- being ready -----------------------------------------------------------
+    # --- interference ----------------------------------------------------------
 
     def side_effects(
         self, nodes: Collection[NodeId], now: Nanos, *, disk_errors: bool = True
@@ -451,7 +456,8 @@ class LiveSystem:
 
         Injected errors count as such a cause only if ``disk_errors``.
         """
-        # A first start that fails says so itself, and is no verdict.
+        # A node may fail because its image is read-only.  During the first start, the error says so
+        # itself.  And with a read-only fault, we cannot tell which of the two the node has met.
         may_blame_image = self.nodes.is_set_up and not self._has_read_only_faults
         for node in filter(self.names.__contains__, nodes):
             text = (
@@ -472,9 +478,9 @@ class LiveSystem:
             since, until = Nanos(max(0, now - SECOND)), Nanos(now + SECOND)
             kind = InterferenceKind.OVERLOAD
             yield Interference(time=now, kind=kind, since=since, until=until, description=text)
-        yield from self.full_disk(now)
+        yield from self.newly_full_disk(now)
 
-    def full_disk(self, now: Nanos) -> Iterator[Interference]:
+    def newly_full_disk(self, now: Nanos) -> Iterator[Interference]:
         """Yield that the real disk is full, the first time that it is."""
         # With a fault that fills the disk, a log cannot tell which disk is meant.
         logs = () if self._has_full_disk_faults else self.logs.paths()
@@ -483,7 +489,9 @@ class LiveSystem:
             kind = InterferenceKind.FULL_DISK
             yield Interference(time=now, kind=kind, since=now, until=FOREVER, description=text)
 
-    def with_election(self, problem: str) -> str:
+    # --- being ready -----------------------------------------------------------
+
+    def with_no_leader_hint(self, problem: str) -> str:
         """Add to the ``problem`` of a start that no node has led, if the polls show that."""
         evidence = self.polling.no_leader_evidence()
         return f"{problem}; {NEVER_ELECTED} ({evidence})" if evidence else problem
@@ -498,9 +506,9 @@ class LiveSystem:
         roles = Roles.of(self.names, self.guarded.system.roles.values())
         return not roles.has_majority(roles.nodes.difference(self.permanently_down()))
 
-    def is_down_or_paused(self) -> bool:
+    def are_all_client_nodes_inactive(self) -> bool:
         """Return whether all nodes that clients may ask are down or paused."""
-        return not any(map(self.nodes.is_active, self._client_nodes or self.names))
+        return not any(map(self.nodes.is_active, self._client_nodes))
 
     async def probe_connectivity(self) -> str | None:
         """Say why some nodes are not in touch, or return ``None`` if all are."""
@@ -520,14 +528,15 @@ class LiveSystem:
 
         It may need that although some node ran all the time: one that was only waiting to join.
         """
-        # ``None`` stands for a node that is ready.
-        if None in await asyncio.gather(*map(self.nodes.not_ready_reason, self.names)):
-            self._is_rebootstrap_due = None
-        elif self._is_rebootstrap_due is None:
-            self._is_rebootstrap_due = loop_deadline(
+        reasons = await asyncio.gather(*map(self.nodes.not_ready_reason, self.names))
+        is_any_ready = any(reason is None for reason in reasons)
+        if is_any_ready:
+            self._rebootstrap_timer = None
+        elif self._rebootstrap_timer is None:
+            self._rebootstrap_timer = loop_deadline(
                 max(REBOOTSTRAP_AFTER_S, self.nodes.restart_timeout_min_s / 4)
             )
-        elif self._is_rebootstrap_due():
+        elif self._rebootstrap_timer():
             self._was_rebootstrapped = True
             await self.nodes.kill(*self.names)
             await self.nodes.start(*self.names)
@@ -568,7 +577,8 @@ class LiveSystem:
                 state = Settling(reason="; ".join(filter(None, reasons)), waits=tuple(lagging))
             elif dead := self.nodes.crashed():
                 # The system will never be whole again, so wait only while the others may yet agree.
-                gives_up = state.reason is None or self.lacks_quorum() or is_degraded_expired()
+                have_survivors_agreed = state.reason is None
+                gives_up = have_survivors_agreed or self.lacks_quorum() or is_degraded_expired()
                 state = Settling(reason=f"{', '.join(dead)} died for good", waits=state.waits)
                 user_code_failed = False
 
@@ -610,9 +620,9 @@ class LiveSystem:
         self._watch_tasks.append(spawn(watch()))
 
     def usage_notes(self) -> Iterator[Note]:
-        """Yield a note on each kind of planned faults that the nodes have evaded, and a last one.
+        """Yield a note on each kind of planned faults that the nodes have evaded.
 
-        That says which resources the nodes have used since they were set up.
+        Then yield one on the resources that the nodes have used since they were set up.
         """
         now = self._clock.now()
         reasons = {
@@ -621,7 +631,7 @@ class LiveSystem:
         }
         bypassed = {resource: reason for resource, reason in reasons.items() if reason}
         for resource, reason in bypassed.items():
-            if resource in self._targeted:
+            if resource in self._targeted_resources:
                 text = f"faults could not reach the {resource.value}: {reason}"
                 yield Note(time=now, text=text, topic="bypass")
 

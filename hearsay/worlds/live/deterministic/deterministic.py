@@ -26,7 +26,12 @@ from hearsay.options.machine_settings import machine_settings
 from hearsay.store.incomplete import Incomplete
 from hearsay.store.store import RunDirectory
 from hearsay.system_under_test.programs.images.image import Image
-from hearsay.worlds.live.deterministic.guest import GuestRequest, describe_attributes, guest_main
+from hearsay.worlds.live.deterministic.guest import (
+    ExecResult,
+    GuestRequest,
+    describe_attributes,
+    guest_main,
+)
 from hearsay.worlds.live.deterministic.guest_init import START_NS
 from hearsay.worlds.live.deterministic.kernel import find_kernel
 from hearsay.worlds.live.deterministic.machine import Branch, HostContext, MachineJob, run_in_guest
@@ -91,11 +96,11 @@ def run_deterministic(
 
 def replay_until(
     run: RunDirectory, until_ns: int, command: str, target: RunDirectory
-) -> tuple[tuple[str, int | None] | None, dict[str, str]]:
+) -> tuple[ExecResult | None, dict[str, str]]:
     """Replay ``run`` up to a time of its journal, and leave the files of then in ``target``.
 
-    Return the output and the exit code of the shell ``command``, if it ran then (no code if it did
-    not end in time); and the digests of the files that were read.
+    Return the result of the shell ``command``, if it ran, and the digests of the files that were
+    read.
 
     Raises:
         BadInput: The run cannot be read.
@@ -113,8 +118,7 @@ def replay_until(
     # The job repeats the original's interruption, if any. An earlier one is the user's own.
     if result.interrupt_ns < job.interrupt_ns:
         raise KeyboardInterrupt
-    # ``guest_main`` returns a tuple, of output and exit code, only if the command has run.
-    return result.value if isinstance(result.value, tuple) else None, result.digests
+    return result.value if isinstance(result.value, ExecResult) else None, result.digests
 
 
 def _guest_request(
@@ -122,12 +126,21 @@ def _guest_request(
 ) -> GuestRequest:
     record = run.read_record()
     system = record.system_place or record.options.system
-    # A run that plans its faults journals what it has left out, and its replay would not.  So both
-    # are told that they have a schedule file.  Inside, it is an ordinary live run.
-    normalized = {"deterministic": False, "machine": {}, "schedule": run.schedule.name}
-    options = structs.replace(record.options, branches={}, faults_until_ns=None)  # See ``Branch``.
+    options = structs.replace(
+        record.options,
+        system=system,
+        # Inside, it is an ordinary live run.
+        deterministic=False,
+        machine={},
+        # An original would journal which faults it could not plan, and its replay, which is given
+        # the faults, would not.  With a schedule file, neither does.
+        schedule=run.schedule.name,
+        # The guest must not know its future; see ``Branch``.
+        branches={},
+        faults_until_ns=None,
+    )
     return GuestRequest(
-        options=structs.replace(options, system=system, **normalized),
+        options=options,
         schedule=schedules.encode(schedule).decode(),
         stop_on_violation=stop_on_violation,
         images=images,
@@ -150,7 +163,7 @@ def _job(request: GuestRequest, run: RunDirectory, original: MachineRecord | Non
         argument=msgspec.json.encode(request).decode(),
         settings=settings,
         inheritance=inheritance,
-        interrupt_ns=(original and original.interrupt_ns) or FOREVER,
+        interrupt_ns=FOREVER if original is None else original.interrupt_ns or FOREVER,
     )
 
 

@@ -10,7 +10,7 @@ from contextlib import suppress
 from dataclasses import replace
 from functools import cached_property, partial
 from pathlib import Path
-from typing import Final, NoReturn
+from typing import Final, NamedTuple, NoReturn
 
 import msgspec
 from msgspec import Struct
@@ -39,7 +39,7 @@ from hearsay.worlds.live.run_loop import run_in_loop
 from hearsay.worlds.live.system import LiveSystem
 
 EXEC_TIMEOUT_S: Final = 60.0
-"""The time limit of ``--exec``, in virtual time."""
+"""The time limit of ``--exec``, in virtual time; a guess."""
 
 
 def _name_of(value: object) -> str:
@@ -66,7 +66,11 @@ class GuestRequest(Struct, frozen=True, kw_only=True):
 
 
 def describe_attributes(plan: LivePlan) -> dict[str, str]:
-    """Describe the user's system and workload, but for what the options set on them."""
+    """Return the attributes of the user's system and workload as JSON texts.
+
+    The host compares them with its own, since the machine imports the user's file again with few
+    environment variables.  Those that options set are left out.
+    """
     options = plan.options
     described = {}
     for import_path, owner, base, given in (
@@ -87,15 +91,21 @@ def describe_attributes(plan: LivePlan) -> dict[str, str]:
     return described
 
 
+class ExecResult(NamedTuple):
+    """The result of the command of ``--exec``; it has no ``exit_code`` if it timed out."""
+
+    output: str
+    exit_code: int | None
+
+
 class _ExecFinished(Exception):
     """Ends a run after ``--exec``; its arguments are the command's output and exit code."""
 
 
-def guest_main(argument: str) -> Incomplete | tuple[str, int | None] | None:
+def guest_main(argument: str) -> Incomplete | ExecResult | None:
     """Make the run that ``argument``, a ``GuestRequest`` in JSON, asks for.
 
-    Return ``None`` if it is complete, and ``Incomplete`` if it has ended early.  After ``--exec``,
-    return the command's output and its exit code, which is ``None`` if it has timed out.
+    Return ``None`` if it is complete, and ``Incomplete`` if it has ended early.
     """
     request = msgspec.json.decode(argument, type=GuestRequest)
     schedule = schedules.decode(request.schedule.encode())
@@ -107,31 +117,31 @@ def guest_main(argument: str) -> Incomplete | tuple[str, int | None] | None:
     run.nodes.mkdir()
     mailbox = Mailbox()
 
-    def on_begin(live: LiveRun, live_system: LiveSystem) -> None:
+    def schedule_exec(live: LiveRun, live_system: LiveSystem) -> None:
         # Every run sets this timer, or a replay with a command would differ from the start.
         seconds = (request.until_ns - clock.now()) / 1e9
         execute = partial(_exec_command, request.command, live_system)
         asyncio.get_running_loop().call_later(seconds, live.preempt, execute)
 
-    live = partial(
+    start_run = partial(
         run_live,
         plan,
         run,
         clock,
         stop_on_violation=request.stop_on_violation,
         start_delay_s=request.rest_s,
-        on_begin=on_begin,
+        on_begin=schedule_exec,
         before_batch=partial(_take_branch, mailbox),
     )
     watcher = ForwardingWatcher(partial(send_to_host, "updates"))
     await_start()
     try:
         if uses_hosts(plan.system):
-            return run_isolated(live, watcher, run.path)
-        return run_in_loop(live(watcher))
+            return run_isolated(start_run, watcher, run.path)
+        return run_in_loop(start_run(watcher))
     except _ExecFinished as finished:
         output, code = finished.args
-        return output, code
+        return ExecResult(output, code)
 
 
 def _take_branch(mailbox: Mailbox, live: LiveRun) -> None:

@@ -34,7 +34,7 @@ START_NS: Final = 60 * 10**9
 """The work begins at this reading of the monotonic clock, however long its imports took."""
 LENGTH_PREFIX: Final = struct.Struct("=I")
 
-_TICK_NS: Final = 100_000_000
+_TICK_NS: Final = 100_000_000  # How often time is reported and Ctrl-C let in; a guess.
 _MODULE_PARAMS: Final = Path("/sys/module/seeded/parameters")
 _WAKE_SIGNALS: Final = (signal.SIGCHLD, signal.SIGUSR1)
 _SIOCSIFFLAGS, _IFF_UP, _RB_POWER_OFF = 0x8914, 1, 0x4321FEDC
@@ -78,9 +78,8 @@ def _set_up() -> None:
             folder.mkdir(parents=True)
         upper.chmod(0o1777)
         _mount("overlay", target, f"lowerdir={target},upperdir={upper},workdir={work}")
-    _mount(
-        "hostfs", SHARED_DIR, "/proc/self/cwd/."
-    )  # The name of the host's folder must not get in.
+    # This is the kernel's working directory on the host.  Its real name varies, so must not get in.
+    _mount("hostfs", SHARED_DIR, "/proc/self/cwd/.")
     socket.sethostname("localhost")
     with socket.socket() as sock:
         fcntl.ioctl(sock, _SIOCSIFFLAGS, struct.pack("16sH22x", b"lo", _IFF_UP))
@@ -149,9 +148,10 @@ def _supervise(worker: int, job: dict[str, Any]) -> bool:
     branches = json.loads((SHARED_DIR / BRANCHES_FILE).read_bytes())
     if not _wait(worker, START_NS):
         return False
+    # From now on, system calls cost what the job's settings say.
     for name, value in job["knobs"].items():
         (_MODULE_PARAMS / name).write_text(str(value))
-    now_ns = _TICK_NS
+    now_ns = _TICK_NS  # The next tick.  Like the job's times, it counts from ``START_NS``.
     is_interrupted = False
     while _advance(worker, min(now_ns, job["until_ns"]), branches):
         if now_ns >= job["until_ns"]:
@@ -169,6 +169,7 @@ def _supervise(worker: int, job: dict[str, Any]) -> bool:
 
 def _advance(worker: int, until_ns: int, branches: list[list[Any]]) -> bool:
     """Do what ``_wait`` does for a time of the job, and take the ``branches`` on the way."""
+    # A branch is [at_ns, seed, message].
     while branches and branches[0][0] < until_ns:
         at_ns, seed, message = branches.pop(0)
         if not _wait(worker, START_NS + at_ns):
@@ -231,6 +232,7 @@ def main() -> None:
     else:
         send_to_host("copied")
         if is_stopped and job["lingers"]:
+            # Wait for the command of --exec; its own time limit ends it long before this hour.
             _wait(worker, START_NS + job["until_ns"] + 3600 * 10**9)
     _LIBC.reboot(_RB_POWER_OFF)
 

@@ -64,13 +64,16 @@ INHERITED_ENV: Final = ("PATH", "HOME", "LANG", "JAVA_HOME", "PYTHONPATH", "LD_L
 LOG_FILE: Final = "machine.log"
 
 SPIN_CHECK_AFTER_S: Final = 5.0
-"""A program spins if it uses this much processor time without a system call."""
-IDLE_MAX_S, BUSY_MAX_S = 30, 600
-"""The machine hangs if its clock stands still for this long; the first limit holds if it idles."""
+"""A program spins if it uses this much processor time without a system call; a guess."""
+IDLE_MAX_S: Final = 30
+"""A machine hangs if it sends nothing and uses no CPU for this long; a guess."""
+BUSY_MAX_S: Final = 600
+"""It also hangs if it sends nothing for this long, although it computes; a guess."""
 
 _OPENED_FILES_LOG: Final = ".opened"
 _DATE_NS: Final = 1_800_000_000 * 10**9
 _POLL_HZ: Final = 20
+"""How often the host looks for the machine's messages; a guess."""
 _WORKER: Final = (
     f"import sys; sys.path[:] = sys.argv[1:]; import {__name__} as machine; machine.work()"
 )
@@ -182,7 +185,7 @@ def run_in_guest(
         BaseException: Whatever the function has raised.
     """
     require_machine(job.settings)
-    last: dict[str, Any] = {}
+    last_by_kind: dict[str, Any] = {}
     with ExitStack() as stack:
         stack.callback(_clean_up, directory)
         with wrap_os_errors(directory):
@@ -193,13 +196,15 @@ def run_in_guest(
         stack.enter_context(handling_signals(lambda _: (directory / INTERRUPT_FILE).touch()))
         kernel = stack.enter_context(_boot(job.settings, directory))
         for kind, content in _read_events(kernel, events):
-            last[kind] = content
+            last_by_kind[kind] = content
             if kind in listeners:
                 listeners[kind](content)
         digests = _digests(directory / _OPENED_FILES_LOG)
-    _raise_if_failed(last, job, directory)
+    _raise_if_failed(last_by_kind, job, directory)
     return JobResult(
-        value=last.get("answer"), interrupt_ns=last.get("interrupted", FOREVER), digests=digests
+        value=last_by_kind.get("answer"),
+        interrupt_ns=last_by_kind.get("interrupted", FOREVER),
+        digests=digests,
     )
 
 
@@ -294,7 +299,8 @@ def _read_events(kernel: subprocess.Popen[bytes], events: IO[bytes]) -> Iterator
             offset = end
         buffer = buffer[offset:]
 
-        if offset:  # A message shows that the machine is alive.
+        has_sent_message = offset > 0
+        if has_sent_message:
             watchdog = _Watchdog(kernel.pid)
         elif watchdog.check_hung():
             yield "hanging", None
@@ -308,25 +314,30 @@ class _Watchdog:
     kernel_pid: int
     polls: int = 0
     idle_s: int = 0
-    cpu_s: float = 0.0
+    last_total_cpu_s: float = 0.0
     signalled_at_cpu_s: dict[tree.TreeProcess, float] = field(default_factory=dict)
 
     def check_hung(self) -> bool:
-        """Poke each program that has computed for long; the kernel then sees whether it spins."""
+        """Count one more poll without a message, and return whether the machine hangs."""
         self.polls += 1  # Unlike a clock, this does not count on after Ctrl-Z.
         if self.polls % _POLL_HZ:  # Look only once a second.
             return False
 
         used_s = {member: tree.cpu_seconds(member) for member in tree.list_tree(self.kernel_pid)}
+        self._poke_busy_programs(used_s)
+
+        self.idle_s = self.idle_s + 1 if sum(used_s.values()) == self.last_total_cpu_s else 0
+        self.last_total_cpu_s = sum(used_s.values())
+        silent_s = self.polls / _POLL_HZ
+        return self.idle_s > IDLE_MAX_S or silent_s > BUSY_MAX_S
+
+    def _poke_busy_programs(self, used_s: Mapping[tree.TreeProcess, float]) -> None:
+        """Poke each program that has computed for long; the kernel then sees whether it spins."""
         programs = list(used_s.items())[1:]  # The first process is the kernel itself.
         for member, cpu_s in programs:
             if cpu_s - self.signalled_at_cpu_s.setdefault(member, cpu_s) >= SPIN_CHECK_AFTER_S:
                 self.signalled_at_cpu_s[member] = cpu_s
                 tree.send_signal([member], signal.SIGALRM)
-
-        self.idle_s = self.idle_s + 1 if sum(used_s.values()) == self.cpu_s else 0
-        self.cpu_s = sum(used_s.values())
-        return self.idle_s > IDLE_MAX_S or self.polls > BUSY_MAX_S * _POLL_HZ
 
 
 def _digests(opened: Path) -> dict[str, str]:
@@ -336,7 +347,8 @@ def _digests(opened: Path) -> dict[str, str]:
         with suppress(OSError, ValueError):
             source = importlib.util.source_from_cache(name) if "__pycache__" in name else name
             path = Path("/", source.lstrip("/"))
-            if path.is_file() and not path.is_relative_to("/proc"):  # ``SHARED_DIR`` is there.
+            # The host's side of ``SHARED_DIR`` is opened as /proc/self/cwd.
+            if path.is_file() and not path.is_relative_to("/proc"):
                 digests[str(path)] = digest_of(path)
     return digests
 
@@ -350,47 +362,52 @@ def _clean_up(directory: Path) -> None:
             (directory / OUTPUT_FILE).unlink()
 
 
-def _raise_if_failed(last: dict[str, Any], job: MachineJob, directory: Path) -> None:
-    """Raise the job's error, if it had one; ``last`` has the last message of each kind."""
+def _raise_if_failed(last_by_kind: dict[str, Any], job: MachineJob, directory: Path) -> None:
+    """Raise the job's error, if it had one; the messages are those of ``send_to_host``."""
     log = directory / LOG_FILE
-    at = f"at {last.get('time', 0) / 1e9:.1f} s of virtual time"
-    if "spinning" in last:
-        command, folder = last["spinning"]
+    at = f"at {last_by_kind.get('time', 0) / 1e9:.1f} s of virtual time"
+    if "spinning" in last_by_kind:
+        command, folder = last_by_kind["spinning"]
         owner = f" of {folder.name}" if folder.is_relative_to(GUEST_DIR) else ""
-        alternative = "" if job.lingers else ", or make a live run"
+        has_exec_command = job.lingers
+        alternative = "" if has_exec_command else ", or make a live run"
         raise EnvironmentFailure(
             f"{at}, a program{owner} spins without any system call, so time cannot pass:"
             f" {command:.200}; let its loop sleep or yield{alternative}"
         )
-    if "lost" in last:
-        raise EnvironmentFailure(f"cannot copy the run's files to {directory}: {last['lost']}")
-    if "copied" not in last:
-        raise EnvironmentFailure(_describe_early_end(last, job, log, at))
+    if "lost" in last_by_kind:
+        raise EnvironmentFailure(
+            f"cannot copy the run's files to {directory}: {last_by_kind['lost']}"
+        )
+    if "copied" not in last_by_kind:
+        raise EnvironmentFailure(_describe_early_end(last_by_kind, job, log, at))
 
     # The machine itself has worked, so its log is of no use; the function may still have failed.
     log.unlink()
-    if (error := last.get("error")) is not None:
+    if (error := last_by_kind.get("error")) is not None:
         error.args = tuple(_with_host_paths(argument, directory) for argument in error.args)
         raise error
-    if "answer" not in last and job.until_ns == FOREVER:
+    if "answer" not in last_by_kind and job.until_ns == FOREVER:
         raise EnvironmentFailure(
             f"Hearsay ended in the machine {at}; see {directory / OUTPUT_FILE}"
         )
 
 
-def _describe_early_end(last: Mapping[str, Any], job: MachineJob, log: Path, at: str) -> str:
+def _describe_early_end(
+    last_by_kind: Mapping[str, Any], job: MachineJob, log: Path, at: str
+) -> str:
     """Say why the machine has ended before it copied the run's files out."""
     if "Out of memory" in log.read_text(errors="replace"):
         return (
             f"the machine ran out of memory {at}; its {job.settings.memory_mb:,} MiB also hold"
             " the nodes' files; raise --machine memory-mb"
         )
-    if not last:
+    if not last_by_kind:
         return (
             f"the machine did not start; see {log}. In Docker, it may need --security-opt"
             " seccomp=unconfined and --tmpfs /dev/shm:exec"
         )
-    how = "hangs" if "hanging" in last else "has crashed"
+    how = "hangs" if "hanging" in last_by_kind else "has crashed"
     return f"the machine {how} {at}; see {log}"
 
 

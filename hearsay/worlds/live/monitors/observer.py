@@ -32,6 +32,7 @@ POLL_INTERVAL_S: Final = 0.02
 """The resolution of the timestamps.  At 5 ms, these polls took a tenth of a run's event loop."""
 
 LEADER_INTERVAL_S: Final = 0.25
+"""How often the system is asked which node leads; a guess."""
 
 
 class Observer:
@@ -44,8 +45,8 @@ class Observer:
         self._running: frozenset[str] = frozenset()
         self._log_bytes: dict[str, int] = {}
         self._leader = ""
-        self._has_polled_leader = False
-        self._has_seen_leader = False
+        self._was_leader_method_asked = False
+        self._has_leader_method_named_one = False
 
     @asynccontextmanager
     async def watching_nodes(self) -> AsyncIterator[None]:
@@ -84,13 +85,14 @@ class Observer:
     async def poll_leader(self, notify: Callable[[str], None]) -> None:
         system = self._system
         if system.polling.knows_roles() or not overrides(system.guarded.system, "leader"):
+            # The status polls are stored anyway, so nothing is written here.
             notify(system.polling.leader() or "")
             return
         leader = await system.guarded.presumed_leader(system.nodes.all)
         notify(leader)
-        self._has_polled_leader = True
+        self._was_leader_method_asked = True
         if leader:
-            self._has_seen_leader = True
+            self._has_leader_method_named_one = True
         if leader != self._leader:
             self._leader = leader
             self._write(Leading(self._now(), leader))
@@ -99,11 +101,11 @@ class Observer:
         """Say which of the system's methods never gave a useful answer."""
         for text in self._system.polling.warnings():
             yield Note(time=self._now(), text=text, topic="polls")
-        if self._has_seen_leader or LEADER in self._system.polling.roles_seen:
+        if self._has_leader_method_named_one or LEADER in self._system.polling.roles_seen:
             return
         if text := self._system.polling.no_leader_evidence():
             yield Note(time=self._now(), text=text, topic="leader")
-        elif self._has_polled_leader:
+        elif self._was_leader_method_asked:
             yield Note(time=self._now(), text="leader() never named a node", topic="leader")
 
     def _write(self, *observations: Observation) -> None:

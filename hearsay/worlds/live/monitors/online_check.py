@@ -21,7 +21,7 @@ from hearsay.histories.cluster.event import Completed, Event, Invoked
 STATES_MAX = 20_000
 """The linearizability check may try at most this many states for each new answer.
 
-The limit is small because the run is blocked during the check.
+The limit is small because the run is blocked during the check.  The value is a guess.
 """
 
 

@@ -9,7 +9,7 @@ from hearsay.base.wall_clock import monotonic_seconds
 
 _STARVED_SHARE_MIN: Final = 1 / 3
 _STARVED_MIN_S: Final = 3.0
-"""The start of the nodes alone may use up all cores for a few seconds."""
+"""The start of the nodes alone may use up all cores for a few seconds.  Both values are guesses."""
 
 
 class StarvationMeter:

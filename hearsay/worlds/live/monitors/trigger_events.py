@@ -25,7 +25,7 @@ from hearsay.system_under_test.nodes.logs import LogFollower, LoggedLine
 from hearsay.worlds.live.monitors.inotify import InotifyWatcher
 
 LEADER_INTERVAL_S: Final = 0.02
-"""The seconds between two polls of the leader, if a fault waits for a new leader."""
+"""The seconds between two polls of the leader, if a fault waits for a new leader; a guess."""
 
 
 class TriggerEventWatcher:

@@ -230,7 +230,10 @@ def test_ci_learns_why_a_campaign_could_not_run(tmp_path: Path) -> None:
 @pytest.mark.parametrize("system", ["store.py", "store.py:other", "etcd"])
 def test_the_argument_may_name_a_system(system: str) -> None:
     chosen = CampaignOptions(typed={"system": None}, jobs=0, resume=False, file=Path(system))
-    assert (chosen.with_system().file, chosen.with_system().given) == (None, {"system": system})
+    assert (chosen.with_argument_resolved().file, chosen.with_argument_resolved().raw_options) == (
+        None,
+        {"system": system},
+    )
 
 
 @pytest.mark.full
@@ -284,7 +287,7 @@ def test_progress_is_a_line_a_minute_even_if_no_run_ends(
     screen.on_phase("running", 9)
     screen.on_record(Mock(TaskResult, verdict="valid", has_failed=False))
     for coordinator.elapsed_s in (1, 59, 61, 62, 119, 120):
-        screen.refresh()
+        screen.on_tick()
     lines = [f"{time} {stage}: 1 valid" for time in ("0:01:01", "0:02:00")]
     assert capsys.readouterr().out.splitlines()[1:] == lines
 
@@ -297,6 +300,6 @@ def test_a_terminal_gets_one_line_with_a_bar_that_fills_with_time() -> None:
     screen.attach(coordinator, None)
     with screen.line:
         screen.on_phase("a phase with a name that is too long", 1)
-        screen.refresh()
+        screen.on_tick()
     assert "0:01:30 a phase with a…" in shown.getvalue()
     assert max(map(len, re.findall("━+", shown.getvalue()))) == 8, "half of the bar"

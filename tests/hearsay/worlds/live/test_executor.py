@@ -99,7 +99,7 @@ class System:
         )
         self.operator = SimpleNamespace(removed=())
         self.channel = RunChannel()
-        self.names_nodes_of_calls = False
+        self.clients_keep_to_their_node = False
         self._error = error
 
     def client(self, process: ProcessId, contact: int) -> Client:
