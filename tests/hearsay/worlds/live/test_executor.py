@@ -114,7 +114,7 @@ class System:
         del now
         return []
 
-    full_disk = shortages
+    newly_full_disk = shortages
 
     def permanently_down(self) -> list[str]:
         return []

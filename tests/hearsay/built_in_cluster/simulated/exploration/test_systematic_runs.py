@@ -7,7 +7,10 @@ import pytest
 from hearsay.base.names import NodeId
 from hearsay.built_in_cluster.simulated.exploration.degradations import SCENARIOS
 from hearsay.built_in_cluster.simulated.exploration.explorers import explorer_of
-from hearsay.built_in_cluster.simulated.exploration.systematic_runs import WORKLOAD_CASES
+from hearsay.built_in_cluster.simulated.exploration.systematic_runs import (
+    WORKLOAD_CASES,
+    WorkloadCase,
+)
 from hearsay.built_in_cluster.simulated.run import simulate
 from hearsay.checker.interface.base import Budget
 from hearsay.checker.verdicts.verdict import Invalid
@@ -83,7 +86,7 @@ def test_consecutive_seeds_go_through_all_workloads_and_their_options() -> None:
 
 
 def test_a_workload_that_lease_reads_rule_out_takes_its_options_along() -> None:
-    seed = WORKLOAD_CASES.index(("append", {"refused-percent": 20}))
+    seed = WORKLOAD_CASES.index(WorkloadCase("append", {"refused-percent": 20}))
     options = explorer_of("workloads")(seed, {"reads": "lease"}).options
     assert "refused-percent" not in options.workload_options
 
