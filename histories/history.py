@@ -108,13 +108,16 @@ class History:
 
     Build a whole run with ``of``, which checks these invariants; the constructor does not.
 
-    ``last_reads_from`` is when clients began their final reads, after all faults were
-    healed.  It is ``FOREVER`` for a run that ended before that.  It is 0 if the history is not from
-    one of our runs; see ``hearsay.histories.final_reads``.  Calls that began after
-    ``last_reads_until`` came after the final reads, and tested that the system had recovered.
+    ``last_reads_from`` is when clients began their final reads, after all faults were healed.
+    Calls that began after ``last_reads_until`` came after those, and tested that the system had
+    recovered.  ``last_reads_from`` has two special values:
+
+    - ``FOREVER``: the run ended before its final reads.
+    - 0: the history is not from one of our runs; see ``hearsay.histories.final_reads``.
 
     ``initial`` is what the objects held before the first operation; see ``with_initial_state``.
-    ``locks_end_with_holder`` is what the ``System`` of a run declares.
+    ``locks_end_with_holder`` is true if a lock may become free once the node through which it was
+    taken is killed; the ``System`` of a run declares it.
     """
 
     ops: tuple[Op, ...]
@@ -183,9 +186,10 @@ class History:
             key = op.call.key
             parts.setdefault(key if type(key) is str else value_key(key), []).append(op)
         named: dict[str, History] = {}
-        for key, ops in parts.items():
+        for identity, ops in parts.items():
             name = key_of(ops[0].call)
-            if name != key and name in parts:  # A user's keys 1 and "1" are two objects.
+            clashes_with_text_key = name != identity and name in parts
+            if clashes_with_text_key:  # A user's keys 1 and "1" are two objects.
                 name += f" ({type(ops[0].call.key).__name__})"
             named[name] = replace(self, ops=tuple(ops))
         return named

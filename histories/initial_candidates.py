@@ -41,10 +41,10 @@ from hearsay.histories.initial_state import VERSIONS_MAX, external_steps, infer_
 from hearsay.histories.op import FOREVER, Op
 
 _VALUES_MAX: Final = 256
-"""The most values that are listed for one object."""
+"""The most values that are listed for one object; a guess."""
 
 _ORDERS_MAX: Final = 50_000
-"""The most orders of a queue's initial elements that are looked at; it covers 8 elements."""
+"""The most orders of a queue's initial elements that are tried; a guess that covers 8 elements."""
 
 _UNSEEN_VALUE: Final = "a value that no call names"
 """A candidate that stands for all the values that do not occur in the history."""
@@ -89,8 +89,8 @@ def initial_candidates(
             steps_by_key.setdefault(call.key, []).append(_KeyStep(op, call, answer))
 
     likely = infer_initial_values(history)
-    # ``last_reads_from`` is 0 unless the history is from one of our runs.
-    has_final_reads = bool(history.last_reads_from) or any(op.final for op in history.ops)
+    is_our_run = history.last_reads_from != 0
+    has_final_reads = is_our_run or any(op.final for op in history.ops)
     return {
         key: _KeyHistory(steps, likely.get(key), in_real_time).candidates(
             functions, has_final_reads=has_final_reads, allows_garbage_reads=allows_garbage_reads
@@ -99,14 +99,14 @@ def initial_candidates(
     }
 
 
-_Kind_co = TypeVar("_Kind_co", covariant=True)
+_Call_co = TypeVar("_Call_co", covariant=True)
 
 
-class _KeyStep(NamedTuple, Generic[_Kind_co]):
+class _KeyStep(NamedTuple, Generic[_Call_co]):
     """A call, or a step of the transaction ``op``, with its answer if it got one."""
 
     op: Op
-    call: _Kind_co
+    call: _Call_co
     answer: Value
 
     @property
@@ -186,6 +186,8 @@ class _KeyHistory:
         reads = [step for step in reads if step.is_ok and not isinstance(step.answer, tuple)]
         unwritten = [step.answer for step in reads if value_key(step.answer) not in written]
         if unwritten and not allows_garbage_reads:
+            # Only the initial state can explain such a read.  A second unwritten value would be a
+            # violation whatever we choose.
             return InitialCandidates((unwritten[0],))
 
         overwrites = [*writes, *filter(_is_successful_cas, reads)]
@@ -193,7 +195,8 @@ class _KeyHistory:
         values = [likely, *(step.answer for step in self._may_precede(reads, overwrites))]
         if allows_garbage_reads:
             values.append(None)
-        # A mismatch may need a value that nobody ever saw.
+        # A file may say only that cas(3, 5) found another value.  The register may then have begun
+        # with anything but 3: with what another cas expects, or with a value that no call names.
         if any(step.answer == UNREPORTED for step in self.steps):
             values += [step.call.expected for step in swaps]
             values.append(_UNSEEN_VALUE)
@@ -240,10 +243,7 @@ class _KeyHistory:
         for read in reads:
             elements |= read.elements
             read_counts.update(read.elements.keys())
-        first_read_at: dict[Hashable, int] = {}
-        # The latest reads come first, so that the earliest time is the one that stays.
-        for read in sorted(reads, key=lambda read: read.step.op.completed, reverse=True):
-            first_read_at |= dict.fromkeys(read.elements, read.step.op.completed)
+        first_read_at = _first_read_times(reads)
 
         steps_by_element: dict[Hashable, list[_KeyStep[Any]]] = {}
         for step in self.steps:
@@ -264,6 +264,8 @@ class _KeyHistory:
                     is_missing_from_a_read=read_counts[identity] < len(reads),
                 )
                 memberships.append([was_member])
+
+        # Each way to choose one membership for every element gives a set.
         sets = (tuple(compress(elements.values(), chosen)) for chosen in product(*memberships))
         return _candidates(members or None for members in sets)
 
@@ -272,12 +274,12 @@ class _KeyHistory:
     ) -> list[bool]:
         """Return what the early answers say about an element that some call removes."""
         adds = [step for step in steps if isinstance(step.call, Add)]
-        queries = [step for step in steps if step.is_ok and not isinstance(step.call, Add)]
-        # A read of the whole set answers the same question as ``Contains``.
-        queries += [read.step._replace(answer=identity in read.elements) for read in reads]
+        observations = [step for step in steps if step.is_ok and not isinstance(step.call, Add)]
+        # ``Contains`` and ``Remove`` answer whether it was there, and so does a read of the set.
+        observations += [read.step._replace(answer=identity in read.elements) for read in reads]
 
-        answered = [step for step in queries if step.answer != UNREPORTED]
-        early = self._may_precede(answered, [*queries, *adds])
+        answered = [step for step in observations if step.answer != UNREPORTED]
+        early = self._may_precede(answered, barriers=[*observations, *adds])
         if not early:
             return [False]
         return list(dict.fromkeys(step.answer is True for step in early))
@@ -287,13 +289,13 @@ class _KeyHistory:
     ) -> bool:
         """Decide whether the set began with an element that no call removes."""
         adds = [step for step in steps if isinstance(step.call, Add)]
-        queries = [step for step in steps if step.is_ok and not isinstance(step.call, Add)]
-        found_at = [step.op.completed for step in queries if step.answer]
+        observations = [step for step in steps if step.is_ok and not isinstance(step.call, Add)]
+        found_at = [step.op.completed for step in observations if step.answer]
         first_seen_at = min([*found_at, first_read_at])
         if first_seen_at >= FOREVER:
             return False  # Nobody ever saw it.
 
-        was_seen_absent = is_missing_from_a_read or len(found_at) < len(queries)
+        was_seen_absent = is_missing_from_a_read or len(found_at) < len(observations)
         if not was_seen_absent:
             return True
         # It was both present and absent. That fits only if it began absent and was added in time.
@@ -311,17 +313,18 @@ class _KeyHistory:
             return InitialCandidates((None,))
         op, total = reference
 
-        subtotals = {0: None}  # The sums of each subset of the concurrent increments, in order.
+        certain_sum = 0
+        subtotals = {0: None}  # An ordered set: the sum of each subset of the uncertain increments.
         for step in self._steps_of_type(Increment):
             if not step.may_have_happened:
                 continue
             is_included = step.op is op or (self.in_real_time and step.op.completed < op.invoked)
             may_be_included = step.op.invoked <= op.completed or not self.in_real_time
             if is_included:
-                total -= step.call.by
+                certain_sum += step.call.by
             elif may_be_included and len(subtotals) <= _VALUES_MAX:
                 subtotals |= dict.fromkeys([subtotal + step.call.by for subtotal in subtotals])
-        return _candidates(total - subtotal for subtotal in subtotals)
+        return _candidates(total - certain_sum - subtotal for subtotal in subtotals)
 
     def _reliable_sum(self, *, has_final_reads: bool) -> _AnsweredSum | None:
         """Return the operation whose answer the candidates are derived from, and that answer."""
@@ -337,7 +340,7 @@ class _KeyHistory:
         return min(sums, key=lambda answered: answered.op.completed)
 
     def _versioned(self) -> InitialCandidates:
-        """List the states that were read early, and versions that fit or miss the puts."""
+        """List the states that were read early, and (nil, v) if an early put expected version v."""
         reads = self._ok_reads()
         puts = self._steps_of_type(Put)
         # A put that succeeds shows the version, just as a read does.
@@ -345,7 +348,8 @@ class _KeyHistory:
         states = [step.answer or None for step in self._may_precede(reads, observers)]
 
         versions = [step.call.version for step in self._may_precede(puts, observers)]
-        if not observers:  # Every put may have expected the wrong version.
+        if not observers:
+            # No read and no put succeeded.  A version that no put expects would explain that.
             versions.append(max(versions, default=0) + 1)
         # A state is (value, version), and version 0 is an absent key. A put does not show the
         # value.
@@ -393,15 +397,15 @@ class _KeyHistory:
         orders = chain([tuple(missing), tuple(reversed(missing))], others)
         return _candidates((order or None for order in orders), is_complete=False)
 
-    def _steps_of_type(self, kind: type[_Kind_co]) -> list[_KeyStep[_Kind_co]]:
+    def _steps_of_type(self, kind: type[_Call_co]) -> list[_KeyStep[_Call_co]]:
         return [step for step in self.steps if isinstance(step.call, kind)]
 
     def _ok_reads(self) -> list[_KeyStep[Read]]:
         return [step for step in self._steps_of_type(Read) if step.is_ok]
 
     def _may_precede(
-        self, steps: Iterable[_KeyStep[_Kind_co]], barriers: Iterable[_KeyStep[Any]]
-    ) -> list[_KeyStep[_Kind_co]]:
+        self, steps: Iterable[_KeyStep[_Call_co]], barriers: Iterable[_KeyStep[Any]]
+    ) -> list[_KeyStep[_Call_co]]:
         """Return the ``steps`` that may precede all answered ``barriers``.
 
         These are the *early* steps. A barrier is a step that hides or reveals the initial value,
@@ -426,6 +430,15 @@ def _distinct(values: Iterable[Value]) -> Iterator[Value]:
         if value_key(value) not in seen:
             seen.add(value_key(value))
             yield value
+
+
+def _first_read_times(reads: Sequence[_SetRead]) -> dict[Hashable, int]:
+    """Return for each element when the first read that found it had completed."""
+    times: dict[Hashable, int] = {}
+    # The latest reads come first, so that the earliest time is the one that stays.
+    for read in sorted(reads, key=lambda read: read.step.op.completed, reverse=True):
+        times |= dict.fromkeys(read.elements, read.step.op.completed)
+    return times
 
 
 def _prefixes_before(pieces: tuple[str, ...], text: str) -> Iterator[str | None]:

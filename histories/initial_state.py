@@ -59,7 +59,9 @@ from hearsay.histories.op import Op, replace_fields
 from hearsay.histories.text.notation import describe_key, describe_value
 
 VERSIONS_MAX: Final = 100_000
-"""The highest initial version of a key. To start a key at version n, we make up n ``Put`` calls."""
+"""The highest initial version of a key; a guess.  Version n takes n made-up ``Put`` calls."""
+_NO_STORE: Final = ""
+"""Stands for the store of the objects that are outside any."""
 
 
 def with_initial_state(
@@ -79,9 +81,9 @@ def with_initial_state(
     known = frozenset(functions)
     # Counters and logs are objects of their own, even if a transaction reads them.
     has_stores = known.isdisjoint({"increment", "send"})
-    stores: dict[str, dict[str, Value]] = {}  # The objects outside any store are under "".
+    stores: dict[str, dict[str, Value]] = {}
     for op in history.ops:
-        store = op.call.key if has_stores and isinstance(op.call, Txn | Transfer) else ""
+        store = op.call.key if has_stores and isinstance(op.call, Txn | Transfer) else _NO_STORE
         for key in (*keys_of(op.call), *_scanned_keys(op, contents)):
             value = contents.get(key) if isinstance(contents, Mapping) else contents
             if value is not None:
@@ -92,11 +94,11 @@ def with_initial_state(
     for store, held in stores.items():
         calls += _setup_calls(store, held, known)
         merged |= held
-    ops = tuple(_without_idle_inserts(op, merged) for op in history.ops)
+    ops = tuple(_without_unproven_inserts(op, merged) for op in history.ops)
     return replace(history, ops=ops, initial=InitialState(merged, tuple(calls)))
 
 
-def _without_idle_inserts(op: Op, contents: Mapping[str, Value]) -> Op:
+def _without_unproven_inserts(op: Op, contents: Mapping[str, Value]) -> Op:
     """Undo the inference that an unknown insert took effect, if its value is the initial one.
 
     Suppose that "insert x = 1" times out, and that somebody reads x = 1. The codec concludes that
@@ -107,11 +109,13 @@ def _without_idle_inserts(op: Op, contents: Mapping[str, Value]) -> Op:
         case Txn(key=store, micro=steps), Indeterminate(code=Code.TOOK_EFFECT, reason=reason):
             writes = [step for step in steps if type(step) is Write]
 
-            def is_idle_insert(write: Write) -> bool:
+            def inserts_initial_value(write: Write) -> bool:
                 return Read(write.key) in steps and write.value == contents.get(write.key)
 
-            others = [write for write in writes if not is_idle_insert(write)]
+            others = [write for write in writes if not inserts_initial_value(write)]
             if others != writes:
+                # The implied reads go in any case.  Such an insert goes too, since it changes
+                # nothing, unless the transaction would then have no step left.
                 call = Txn(store, tuple(others or writes))
                 return replace_fields(op, call=call, outcome=Indeterminate(reason))
         case _:
@@ -157,10 +161,12 @@ def _setup_transaction(
 ) -> Iterator[tuple[Call, Ok]]:
     """Yield one transaction that fills all logs, lists and registers, unless all are empty."""
     steps: list[Write | Append | Send] = []
+    has_only_lists = "write" not in functions
     for key, value in contents.items():
+        is_list = has_only_lists or ("append" in functions and isinstance(value, tuple))
         if "send" in functions:
             steps += [Send(key, element) for element in _elements(value)]
-        elif "write" not in functions or ("append" in functions and isinstance(value, tuple)):
+        elif is_list:
             steps += [Append(key, element) for element in _elements(value)]
         else:
             steps.append(Write(key, _require_scalar(key, value)))
@@ -234,8 +240,9 @@ def infer_initial_values(history: History, *, before_writes: bool = False) -> di
         before_writes: If true, use only answers from before the first write to the object.
     """
     inference = _InitialValueInference(before_writes)
-    # An event is (time, is_completion, operation). At equal times, invocations come first.
     ops = history.ops
+    # An event is (time, is_completion, operation).  Sorting by the first two puts invocations
+    # before the completions of the same time.
     invocations = ((op.invoked, False, op) for op in ops if not isinstance(op.outcome, Failed))
     completions = ((op.completed, True, op) for op in ops if isinstance(op.outcome, Ok))
     events = sorted(chain(invocations, completions), key=lambda event: event[:2])
@@ -244,7 +251,7 @@ def infer_initial_values(history: History, *, before_writes: bool = False) -> di
         for call, answer in external_steps(op):
             if is_completion:
                 inference.record_answer(op.index, call, answer)
-            elif not did_not_swap(op):
+            elif not did_not_swap(op):  # A cas that found another value wrote nothing.
                 inference.record_call(op.index, call)
     return {key: value for key, value in inference.contents.items() if value not in (None, ())}
 

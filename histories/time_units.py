@@ -12,10 +12,10 @@ TIME_UNITS: Final = MappingProxyType({"s": SECOND, "ms": 1_000_000, "us": 1_000,
 """The nanoseconds in each unit, by the name that users type."""
 
 _PLAUSIBLE_EPOCH_S: Final = 10**9, 4 * 10**9
-"""The seconds from 1970 to the years 2001 and 2096."""
+"""A time between these seconds since 1970, in the years 2001 to 2096, may be a date; a guess."""
 
 _START_MAX_NS: Final = 600 * 10**9
-"""A history that begins later than this does not count its times from its own start."""
+"""A history that begins later than this does not count its times from its own start; a guess."""
 
 Number = TypeVar("Number", int, float)
 
@@ -25,7 +25,7 @@ def guess_unit(times: Sequence[float]) -> str | None:
 
     The size of a wall-clock time shows its unit: 1766700000000 is a date in milliseconds. A clock
     that counts from the start of a test passes such numbers too, but only a wall clock stays within
-    a thousandth of them. Other times with a fraction are taken as seconds.
+    a thousandth of them (a guess).  Other times with a fraction are taken as seconds.
     """
     earliest = min(times)
     latest = max(times)

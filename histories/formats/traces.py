@@ -35,7 +35,9 @@ _PADDING: Final = b"\0 \t\r\n"
 _STRING: Final = re.compile(rb'"(?:[^"\\]|\\.)*+"')
 _OPENING: Final = re.compile(rb'\{\s*"')
 _OPENINGS_MAX: Final = 8
-"""In a torn line, we look for the next incarnation's event at this many of the last braces."""
+"""We look for the next incarnation's event at this many of a torn line's last braces; a guess."""
+_SNIFF_BYTES: Final = 2**16
+"""This much of a file's first line is searched to tell whether it is a trace; a guess."""
 
 
 def find_traces(directory: Path) -> dict[str, Path]:
@@ -51,7 +53,7 @@ def _is_trace(path: Path) -> bool:
     if re.fullmatch(r"n\d+", path.stem):
         return True
     with suppress(OSError), open_input(path) as file:
-        return _EVENT_TYPE.search(file.readline(2**16)) is not None
+        return _EVENT_TYPE.search(file.readline(_SNIFF_BYTES)) is not None
     return False
 
 
@@ -68,11 +70,13 @@ def read_partial_trace(path: Path, node: str) -> PartialTrace:
     torn: dict[int, int] = {}  # For each torn line, the number of steps before it.
 
     def decode(line: bytes) -> PartialEvent | None:
+        """Decode the line that the loop below has reached, ``number``; note it if it is torn."""
         try:
             fields = msgspec.json.decode(line, type=dict[str, Any])
         except (msgspec.DecodeError, UnicodeDecodeError):
-            if (rest := _recover_torn_line(line)) is None:
-                raise
+            rest = _event_after_tear(line)
+            if rest is None and not _is_unclosed_object(line):
+                raise  # It is malformed, and not torn.
             torn[number] = len(steps)
             return decode(rest) if rest else None
         return _parse_event(fields, node, file, number, unknown_fields)
@@ -115,11 +119,8 @@ def _parse_event(
     return msgspec.convert(fields | {"node": node, "line": line}, PartialEvent)
 
 
-def _recover_torn_line(line: bytes) -> bytes | None:
-    """Return what a restarted node wrote after a torn event in ``line``; ``None`` if not torn.
-
-    The result is empty if the line is torn and nothing follows.
-    """
+def _event_after_tear(line: bytes) -> bytes | None:
+    """Return the event that a restarted node wrote after a torn one in ``line``, if any."""
     openings = [found.start() for found in _OPENING.finditer(line, 1)]
     for start in reversed(openings[-_OPENINGS_MAX:]):
         head = line[:start].rstrip(_PADDING)
@@ -127,7 +128,7 @@ def _recover_torn_line(line: bytes) -> bytes | None:
         # The kill may have come between an event and its newline.
         if _is_event(rest) and (_is_unclosed_object(head) or _is_event(head)):
             return rest
-    return b"" if _is_unclosed_object(line) else None
+    return None
 
 
 def _is_event(text: bytes) -> bool:
@@ -140,5 +141,7 @@ def _is_event(text: bytes) -> bool:
 
 def _is_unclosed_object(text: bytes) -> bool:
     """Return whether ``text`` opens a JSON object that it does not close."""
-    outside = _STRING.sub(b"", text).partition(b'"')[0]
+    without_strings = _STRING.sub(b"", text)
+    # A quote that is left opens a string that the kill has cut short.
+    outside, _, _ = without_strings.partition(b'"')
     return text.startswith(b"{") and outside.count(b"{") > outside.count(b"}")

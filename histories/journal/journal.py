@@ -29,9 +29,10 @@ from hearsay.histories.errors import MalformedHistory, UnreadableHistory, Unwrit
 from hearsay.histories.journal.validation import parse_validation_error
 
 LINE_BYTES_MAX: Final = 16 * 2**20
-"""Longer lines are refused, so that an untrusted file cannot fill the memory."""
+"""Longer lines are refused, so that an untrusted file cannot fill the memory; a guess."""
 
 _BLOCK_BYTES: Final = 2**16
+"""About this much is read and decoded at once; a guess."""
 _QUOTED_CHARS_MAX: Final = 60
 
 
@@ -134,13 +135,13 @@ def read_journal(path: Path, progress: Callable[[int], None] = lambda _: None) -
     """
     file = str(path)
     events: list[Event] = []
-    unused: list[str] = []
+    unknown_fields: list[str] = []
     torn: str | None = None
     for block in _blocks(path):
         progress(len(block))
         # The first block always takes the slow way, which checks the header.
-        if events and (plain := _decode_block_fast(block)):
-            events += plain
+        if events and (decoded := _decode_block_fast(block)):
+            events += decoded
             continue
 
         for number, line in _lines(block, file, len(events) + 1):
@@ -149,17 +150,19 @@ def read_journal(path: Path, progress: Callable[[int], None] = lambda _: None) -
                 break
             if number == 1:
                 _require_schema(line, file)
-            event, unknown = decode_line(_decode_event, line, file, number)
+            event, unknown_in_line = decode_line(_decode_event, line, file, number)
             events.append(event)
-            unused += unknown
-            if (number == 1) != isinstance(events[-1], JournalHeader):
+            unknown_fields += unknown_in_line
+            is_first_line = number == 1
+            is_header = isinstance(event, JournalHeader)
+            if is_header != is_first_line:
                 raise MalformedHistory(
                     "the event 'opened' must be on the first line, and only there",
                     file=file,
                     line=number,
                     field="event",
                 )
-    return Journal(tuple(events), torn, file, tuple(unused))
+    return Journal(tuple(events), torn, file, tuple(unknown_fields))
 
 
 def _unknown_fields(line: bytes, reencoded: bytes) -> Iterable[str]:
@@ -254,12 +257,15 @@ def encode_event(event: Event | NodeEvent) -> bytes:
     Raises:
         UnsupportedValue: A call or an answer in it cannot be recorded.
     """
+    # ``to_json`` returns its argument itself if the encoder can write that as it is.
     if type(event) is Invoked:
-        if (call := to_json(event.call)) is not event.call:
-            # A user's call is encoded as a dict. It gets the field ``read_only``, because the
+        call = to_json(event.call)
+        if call is not event.call:
+            # A user's call is encoded as a dict.  It gets the field ``read_only``, because the
             # checks of a run need that, and may not have the call's class.
-            is_own_read = type(call) is dict and event.call.read_only
-            event = replace(event, call=call | {"read_only": True} if is_own_read else call)
+            if type(call) is dict and event.call.read_only:
+                call = call | {"read_only": True}
+            event = replace(event, call=call)
     elif type(event) is Completed and (outcome := to_json(event.outcome)) is not event.outcome:
         event = replace(event, outcome=outcome)
     return _ENCODER.encode(event)
@@ -306,14 +312,14 @@ def _lines(block: bytes, file: str, first: int) -> Iterator[tuple[int, bytes]]:
 def _decode_block_fast(block: bytes) -> list[Event] | None:
     """Return the events of ``block`` if it is spelled exactly as Hearsay would write them.
 
-    Nothing in it can then be wrong or unused, and reading it at once is much faster.
+    Nothing in it can then be wrong or unknown, and reading it at once is much faster.
     """
     try:
         events = _event_decoder().decode_lines(block)
     except (msgspec.DecodeError, UnicodeDecodeError, RecursionError):
         return None
-    is_plain = len(block) <= LINE_BYTES_MAX and _ENCODER.encode_lines(events) == block
-    return events if is_plain and JournalHeader not in map(type, events) else None
+    is_our_spelling = len(block) <= LINE_BYTES_MAX and _ENCODER.encode_lines(events) == block
+    return events if is_our_spelling and JournalHeader not in map(type, events) else None
 
 
 EventType = TypeVar("EventType")

@@ -21,11 +21,15 @@ from hearsay.histories.journal.journal import decode_line, numbered_lines
 
 MESSAGES_FILE: Final = "messages.jsonl"
 
+# The sizes below are guesses.
 BODY_BYTES_MAX: Final = 240
+"""A longer body is cut short."""
 FILE_BYTES_MAX: Final = 64 << 20
 """Once the file is this large, messages are only counted."""
 
 _COUNTS_BYTES_MAX: Final = 256
+"""The counts are looked for in this many bytes at the end of the file."""
+_WRITE_BUFFER_BYTES: Final = 1 << 16
 _ELLIPSIS: Final = "…"
 _IDS: Final = re.compile(r'"(msg_id|in_reply_to)":\s*\d+')
 _CLIENT: Final = re.compile(r"c\d+|clients")
@@ -88,7 +92,7 @@ class MessageWriter:
         self._between_servers = self._total = 0
         self._failure: OSError | None = None
         try:
-            self._file = path.open("wb", buffering=1 << 16)
+            self._file = path.open("wb", buffering=_WRITE_BUFFER_BYTES)
         except OSError as error:
             raise UnwritableHistory(str(path), error.strerror or str(error)) from error
 

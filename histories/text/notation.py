@@ -63,13 +63,10 @@ ValueFormatter: TypeAlias = Callable[[object], str]
 ANSWER_ARROW: Final = "->"
 """The token of the notation that precedes the values of an answer."""
 
-_LOGICAL_TIME_MAX: Final = 10_000
-_LOGICAL_TIME_PER_OP: Final = 20
-"""A threshold for guessing whether a history's times are nanoseconds or just 0, 1, 2, ...
-
-We make up the latter for a file without timestamps. The times of n operations are taken to be made
-up if all are below ``_LOGICAL_TIME_MAX + n * _LOGICAL_TIME_PER_OP``.
-"""
+# A file without timestamps gets the event numbers 0, 1, 2 ... as its times.  The times of n
+# operations are taken for such if all are below 10,000 + 20 n; both numbers are guesses.
+_EVENT_NUMBERS_SLACK: Final = 10_000
+_EVENT_NUMBERS_PER_OP: Final = 20
 
 _PLAIN_KEY: Final = re.compile(r"[\w./@+-]+")
 _WORD: Final = re.compile(r"(?!(?:nil|true|false|Infinity)$)[A-Za-z_/][\w./@+-]*", re.ASCII)
@@ -112,9 +109,7 @@ def describe_call(call: Call | MicroOp) -> str:
         case CompareAndSet(expected=expected, replacement=replacement):
             return f"{f} {key} {describe_value(expected)} -> {describe_value(replacement)}"
         case Scan(end=end, where=where):
-            # A range without an end is printed with nil, so an end that is named "nil" gets quotes.
-            limit = describe_value(end) if end in (None, "nil") else describe_key(end or "")
-            return " ".join([f, key, limit, *map(describe_value, where)])
+            return " ".join([f, key, _describe_range_end(end), *map(describe_value, where)])
         case Poll(start=start):
             return f"{f} {key}" + ("" if start is None else f" {start}")
         case Acquire() | Release():
@@ -128,6 +123,12 @@ def describe_call(call: Call | MicroOp) -> str:
             return " ".join([f, key, *map(describe_value, values)])
         case _:
             return " ".join([f, *map(_describe_field, fields_of(call).values())])
+
+
+def _describe_range_end(end: str | None) -> str:
+    if end is None:
+        return "nil"
+    return '"nil"' if end == "nil" else describe_key(end)
 
 
 def _describe_field(value: Value) -> str:
@@ -191,15 +192,15 @@ def describe_op(
     format_time = format_time or time_formatter_for([op])
     outcome = describe_outcome(op.call, op.outcome, describe)
     separator = " " if outcome.startswith(ANSWER_ARROW) else ": "
-    what = ""
-    if format_time is event_number:
-        what = "events "
+    time_prefix = ""
+    if format_time is event_number:  # Print [events 17, 19], and not [event 17, event 19].
+        time_prefix = "events "
         format_time = str
     ended = "?" if op.completed == FOREVER else format_time(op.completed)
     where = f" at {op.node}" if op.node else ""
     return (
         f"process {op.process}{where}: {describe_call(op.call)}{separator}{outcome}"
-        f"  [{what}{format_time(op.invoked)}, {ended}]"
+        f"  [{time_prefix}{format_time(op.invoked)}, {ended}]"
     )
 
 
@@ -221,15 +222,14 @@ def time_formatter_for(ops: Iterable[Op]) -> TimeFormatter:
     return formatter_for_times((time for op in known for time in (op.invoked, op.completed)), last)
 
 
-def formatter_for_times(timestamps: Iterable[Nanos], last: int) -> TimeFormatter:
+def formatter_for_times(timestamps: Iterable[Nanos], last_index: int) -> TimeFormatter:
     """Return the shortest time format that keeps ``timestamps`` distinct, ignoring ``FOREVER``.
 
-    ``last`` is the largest index of the operations that the moments belong to. If the moments are
-    not much larger than that index, they merely count events (the file had no times), and are shown
-    as plain numbers.
+    ``last_index`` is the largest index of the operations that the times belong to.  Times that are
+    not much larger than that are event numbers, and are shown as such.
     """
     times = {time for time in timestamps if time != FOREVER}
-    if max(times, default=0) < _LOGICAL_TIME_MAX + _LOGICAL_TIME_PER_OP * last:
+    if max(times, default=0) < _EVENT_NUMBERS_SLACK + _EVENT_NUMBERS_PER_OP * last_index:
         return event_number
     for decimals in (3, 6):
         # The times are nanoseconds, so 3 decimals of a second are -6 digits for ``round``.

@@ -57,16 +57,17 @@ def parse_history(text: str) -> History:
         MalformedHistory: A line is not an operation (the error names the line), or the operations
             together break an invariant of ``Op``.
     """
-    lines: list[tuple[int, Op]] = []
+    parsed: list[tuple[int, Op]] = []
     for number, line in enumerate(text.splitlines(), start=1):
         content = line.strip()
         if content and not content.startswith("#"):
-            lines.append((number, _parse_op(content, number)))
-    lines.sort(key=lambda line: line[1].invoked)
+            parsed.append((number, _parse_op(content, number)))
+    parsed.sort(key=lambda numbered_op: numbered_op[1].invoked)
+    line_numbers = [number for number, _ in parsed]
     try:
-        return History.of(replace_fields(op, index=index) for index, (_, op) in enumerate(lines))
+        return History.of(replace_fields(op, index=index) for index, (_, op) in enumerate(parsed))
     except MalformedHistory as error:
-        at = None if error.op is None else lines[error.op][0]
+        at = None if error.op is None else line_numbers[error.op]
         raise MalformedHistory(error.problem, line=at, field=error.field) from error
 
 
@@ -78,7 +79,9 @@ _LINE: Final = re.compile(
     re.VERBOSE,
 )
 _TOKEN: Final = re.compile(r"""\s*("(?:[^"\\]|\\.)*"|->|[:;,|{}\[\]]|[^\s":;,|{}\[\]]+)""")
-_ENDS_CALL: Final = frozenset({"", ":", ";", "}", "["})
+_END: Final = ""
+"""The lexeme at the end of the text."""
+_ENDS_CALL: Final = frozenset({_END, ":", ";", "}", "["})
 _PUNCTUATION: Final = _ENDS_CALL | {",", "|", "{", "]", "->"}
 _ERROR_OUTCOME: Final = re.compile(r"\s*:\s*(?P<word>failed|unknown)(?:\s*\((?P<reason>.*)\))?\s*")
 
@@ -126,7 +129,7 @@ class _Parser:
         if error_match is not None:
             reason = error_match["reason"] or ""
             return Failed(reason) if error_match["word"] == "failed" else Indeterminate(reason)
-        lexeme = self._take() if self._peek() else ""
+        lexeme = self._take()
         if lexeme == ":":
             lexeme = self._take()
         values: tuple[Value, ...] = ()
@@ -141,7 +144,7 @@ class _Parser:
                 values = (UNREPORTED,)
             case "nothing", Dequeue():
                 pass
-            case "" | "ok", _ if is_valid_answer_count(call, 0):
+            case _ if lexeme in {_END, "ok"} and is_valid_answer_count(call, 0):
                 pass
             case _:
                 raise self._outcome_error(lexeme, call)
@@ -182,36 +185,35 @@ class _Parser:
     def _txn(self) -> Txn:
         store = "" if self._peek() == "{" else self._key("txn")
         steps: list[MicroOp] = []
-        separator = self._take()
-        if separator != "{":
+        if self._take() != "{":
             raise MalformedHistory(
                 "a txn needs its steps in braces: { step; step }", line=self._line, field="call"
             )
-        while separator != "}" and self._peek() != "}":
+        while self._peek() != "}":
             step = self._simple_call(self._take())
             if not isinstance(step, MicroOp):
                 problem = f"{describe_call(step)!r} cannot be a step of a transaction"
                 raise MalformedHistory(problem, line=self._line, field="call")
             steps.append(step)
-            separator = self._take()
-            if separator not in {";", "}"}:
+            if self._peek() == ";":
+                self._take()
+            elif self._peek() != "}":
                 raise MalformedHistory(
                     "each step must end with ; or }", line=self._line, field="call"
                 )
-        if separator != "}":  # The brace is still to be taken, as in "{ }" or "{ read x; }".
-            self._take()
+        self._take()  # The closing brace.
         return Txn(store, tuple(steps))
 
     # --- tokens ------------------------------------------------------------------
 
     def _peek(self) -> str:
         lexeme = self._next_token()
-        return "" if lexeme is None else lexeme[1]
+        return _END if lexeme is None else lexeme[1]
 
     def _take(self) -> str:
         lexeme = self._next_token()
         if lexeme is None:
-            return ""
+            return _END
         self._offset = lexeme.end()
         return lexeme[1]
 
@@ -239,7 +241,7 @@ class _Parser:
         if lexeme != "[":
             return self._scalar(lexeme)
         elements: list[Scalar] = []
-        while (lexeme := self._take()) not in {"]", ""}:
+        while (lexeme := self._take()) not in {"]", _END}:
             if lexeme != ",":
                 elements.append(self._scalar(lexeme))
         return tuple(elements)
@@ -344,7 +346,7 @@ def _make_call(f: str, key: str, arguments: list[Scalar]) -> Call | MicroOp | No
 
 def _parse_time(text: str, line: int) -> Nanos:
     whole, _, decimals = text.removesuffix(" ns").removesuffix(" s").partition(".")
-    if len(whole) < len(str(FOREVER)) + 1:  # Python refuses to read very long numbers.
+    if len(whole) <= len(str(FOREVER)):  # Python refuses to read very long numbers.
         time = int(whole)
         if text.endswith(" s"):
             time = time * SECOND + int(decimals.ljust(9, "0"))

@@ -38,6 +38,7 @@ _TIMESTAMP: Final = re.compile(r"\d{4}-\d\d-\d\d[ T]\d\d:\d\d:\d\d[,.]\d+")
 _BROKEN_ENTRY: Final = re.compile(r"\s*:?[\w.-]+\t:\w+\t")
 _BROKEN_LOG_ENTRY: Final = re.compile(_LOG_PREFIX + _BROKEN_ENTRY.pattern)
 _BATCH_LINES: Final = 4096
+"""The values of this many lines are parsed at once, which is faster than one by one; a guess."""
 
 
 class LogFile(Struct, frozen=True):
@@ -76,13 +77,15 @@ class LogFile(Struct, frozen=True):
                 }
                 # Further values that are not the error go into a made-up field, so that they are
                 # reported as unknown instead of being dropped.
-                if items[1:] and entry["error"] != items[1]:
-                    entry["after the value"] = items[1:]
+                further = items[1:]
+                if further and further[0] != entry["error"]:
+                    entry["after the value"] = further
 
-                timestamp = self.has_prefix and _TIMESTAMP.search(parts["head"])
+                timestamp = _TIMESTAMP.search(parts["head"]) if self.has_prefix else None
                 if timestamp and (now_ns := parse_date(timestamp[0])) is not None:
-                    # Threads read the clock before their turn to write, so the order of lines
-                    # counts. A step back by a second or more is where another log begins.
+                    # Two threads may log 10.355 s and then 10.354 s.  The lines are in the true
+                    # order, so the second gets 10.355 s, too.  But a step back by a second or more
+                    # (a guess) is kept: another log begins there.
                     begins_other_log = now_ns <= latest_ns - SECOND
                     latest_ns = now_ns if begins_other_log else max(now_ns, latest_ns)
                     entry["time"] = latest_ns
@@ -106,16 +109,17 @@ class LogFile(Struct, frozen=True):
         Jepsen prints errors as they are, with their line breaks. Any other line that is not blank
         raises ``MalformedHistory``, unless ``self.has_other_lines``.
         """
-        pattern, may_continue = self._pattern, False
+        pattern = self._pattern
+        may_be_in_error_text = False
         for number, line in enumerate(map(without_escapes, self.source.lines(progress))):
             if parts := pattern.fullmatch(line):
-                may_continue = parts["error"] is not None or _is_nemesis(parts)
+                may_be_in_error_text = parts["error"] is not None or _is_nemesis(parts)
                 yield number, parts
             elif self.has_other_lines and _BROKEN_LOG_ENTRY.match(line):
                 self.left_out["lines that only resemble entries"] += 1
             elif self.has_other_lines or not line.strip():
                 continue
-            elif may_continue and not _BROKEN_ENTRY.match(line):
+            elif may_be_in_error_text and not _BROKEN_ENTRY.match(line):
                 self.left_out["lines after the first line of an error"] += 1
             else:
                 raise self.source.error_at(
@@ -125,8 +129,10 @@ class LogFile(Struct, frozen=True):
 
     def _values(self, batch: Sequence[tuple[int, re.Match[str]]]) -> list[list[Data]]:
         """Parse the EDN after the function name in each line: a value, and perhaps an error."""
-        # The value of a nemesis entry need not be EDN.
-        texts = [f"[{'' if _is_nemesis(parts) else parts['value'] or ''}]" for _, parts in batch]
+        texts = []
+        for _, parts in batch:
+            has_edn = not _is_nemesis(parts) and parts["value"]  # A nemesis may log any text.
+            texts.append(f"[{parts['value']}]" if has_edn else "[]")
         try:
             parsed = parse_values("\n".join(texts))
         except (ValueError, RecursionError):
@@ -160,7 +166,11 @@ def _is_nemesis(parts: re.Match[str]) -> bool:
 
 
 def _error(parts: re.Match[str], items: list[Data]) -> Data:
-    """Return the error of a log line, if any.  Some logs have it as the last of the values."""
+    """Return the error of a log line, if any.  It usually follows a tab.
+
+    Without one, a :fail or :info line has it as the last of ``items``: after the value, as in
+    ``:info :write 4 :timed-out``, or in its place, as in ``:info :write :timed-out``.
+    """
     if parts["error"]:
         return parts["error"]
     return items[-1] if items and parts["type"] in {"fail", "info"} else None

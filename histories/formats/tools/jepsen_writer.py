@@ -57,11 +57,14 @@ NEMESIS: Final = ":nemesis"
 class Rank:
     """The first number of ``Line.order``, which sorts the lines that have the same time."""
 
-    HEADER: Final = -1
+    HEADER: Final = -1  # Only ``edn_export.py`` writes headers and events.
     COMPLETION: Final = 0  # Completions come before invocations, as in a journal.
-    INVOCATION: Final = 1  # Then follow the operation's index, and the line's place in it.
+    INVOCATION: Final = 1  # Then follow the operation's index, and one of the places below.
     FAULT: Final = 2
     EVENT: Final = 3
+
+
+_BEFORE_INVOCATION, _AT_INVOCATION, _AFTER_INVOCATION = -1, 0, 1
 
 
 @dataclass(frozen=True, slots=True)
@@ -135,16 +138,20 @@ def _op_lines(op: Op, call: Call, end: Nanos, *, is_bank: bool) -> tuple[Line, L
     f = "read" if is_bank and isinstance(call, Txn) else function_of(call)
     process = str(op.process)
     argument = _value(call, answers=None, is_bank=is_bank)
-    invocation = Line(op.invoked, (Rank.INVOCATION, op.index, 0), process, "invoke", f, argument)
+    order: tuple[int, ...] = (Rank.INVOCATION, op.index, _AT_INVOCATION)
+    invocation = Line(op.invoked, order, process, "invoke", f, argument)
 
     completed = end if op.completed == FOREVER else op.completed
     kind, error = _completion_type(call, op.outcome)
     answers = op.outcome.values if isinstance(op.outcome, Ok) else None
-    # A call that took no time must still end after its own invocation.
-    order = (Rank.INVOCATION, op.index, 1) if completed == op.invoked else (Rank.COMPLETION,)
+    if completed == op.invoked:  # A call that took no time must still end after its own invocation.
+        order = (Rank.INVOCATION, op.index, _AFTER_INVOCATION)
+    else:
+        order = (Rank.COMPLETION,)
     value = _value(call, answers, is_bank=is_bank)
     node = f", :node {to_edn(op.node)}" if op.node else ""
-    return invocation, Line(completed, order, process, kind, f, value, error, node, op)
+    completion = Line(completed, order, process, kind, f, value, error, extra_fields=node, op=op)
+    return invocation, completion
 
 
 def _assign_lines(ops: Iterable[Op]) -> Iterator[Line]:
@@ -164,24 +171,26 @@ def _assign_lines(ops: Iterable[Op]) -> Iterator[Line]:
         known = next_offsets.setdefault(op.process, {})
         if any(known.get(poll.key, poll.start) != poll.start for poll in polls):
             known.clear()
-            just_before = (Rank.INVOCATION, op.index, -1)
+            just_before = (Rank.INVOCATION, op.index, _BEFORE_INVOCATION)
             for kind in ("invoke", "ok"):
                 yield Line(op.invoked, just_before, str(op.process), kind, "assign", "[]")
 
         for step, answer in answered_steps(op.call, op.outcome):
             if isinstance(step, Poll) and isinstance(answer, tuple) and answer:
-                assert isinstance(answer[-2], int), "a poll returns (offset, element) pairs"
-                known[step.key] = answer[-2] + 1
+                last_offset = answer[-2]
+                assert isinstance(last_offset, int), "offsets and elements alternate"
+                known[step.key] = last_offset + 1
 
 
 def _fault_lines(fault: FaultWindow) -> Iterator[Line]:
     nodes = to_edn(list(fault.nodes))
-    order = (Rank.FAULT,)
-    yield Line(fault.began, order, NEMESIS, "info", f"start-{fault.kind}", nodes, fault.detail)
-    yield Line(fault.ended, order, NEMESIS, "info", f"stop-{fault.kind}", nodes, fault.evidence)
+    start = Line(fault.began, (Rank.FAULT,), NEMESIS, "info", f"start-{fault.kind}", nodes)
+    yield replace(start, error=fault.detail)
+    yield replace(start, time=fault.ended, f=f"stop-{fault.kind}", error=fault.evidence)
 
 
 def _completion_type(call: Call, outcome: Outcome) -> tuple[str, str | None]:
+    """Return the ``:type`` and the ``:error`` of a completion."""
     match outcome:
         case Ok(values=(held,)) if isinstance(call, CompareAndSet) and not strict_equal(
             held, call.expected
@@ -190,6 +199,7 @@ def _completion_type(call: Call, outcome: Outcome) -> tuple[str, str | None]:
         case Ok(values=(False,)) if isinstance(call, Put):
             return "fail", "ErrVersion"
         case Ok(values=()) if isinstance(call, Put):
+            # As in MIT's labs: the put has ended, but nobody knows whether it was applied.
             return "ok", "ErrMaybe"
         case Ok():
             return "ok", None
@@ -310,10 +320,11 @@ def _to_data(value: Any) -> Any:
         case frozenset():
             return EdnSet(map(_to_data, value))
         case dict():
-            return {_key(key): _to_data(part) for key, part in value.items()}
+            return {_hashable_map_key(key): _to_data(part) for key, part in value.items()}
         case _:
             return value
 
 
-def _key(key: object) -> object:
+def _hashable_map_key(key: object) -> object:
+    """Return ``key``, or its EDN text if it would become a list or a dict."""
     return _edn_of(key) if isinstance(_to_data(key), list | dict) else key

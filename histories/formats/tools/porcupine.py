@@ -34,18 +34,19 @@ PAGE_DATA: Final = re.compile(r"\s*(?:const|var|let) data = (?P<data>[\[{].*?);?
 NEVER_RETURNED: Final = "never returned"
 
 _DESCRIPTION: Final = re.compile(
-    r"(?P<f>[A-Za-z][\w-]*)\s*\((?P<given>.*?)\)(?:\s*->\s*(?P<told>.*))?", re.DOTALL
+    r"(?P<f>[A-Za-z][\w-]*)\s*\((?P<arguments>.*?)\)(?:\s*->\s*(?P<answer>.*))?", re.DOTALL
 )
 _ITEM: Final = re.compile(
     r"""\s*(?:'(?P<single>.*?)'|"(?P<double>.*?)"|(?P<bare>[^,]*?))\s*(?:,|\Z)""", re.DOTALL
 )
-_NEVER: Final = 2**62 - 1
+_NEVER_RETURNED_FROM: Final = 2**62 - 1
 """Half of MaxInt64; as nanoseconds since 1970, it lies in the next century."""
-_MAX_SENTINELS: Final = frozenset({2**31 - 1, 2**32 - 1, 2**53 - 1})
+_NEVER_RETURNED_TIMES: Final = frozenset({2**31 - 1, 2**32 - 1, 2**53 - 1})
 """MaxInt32, MaxUint32, and the largest safe integer of JavaScript."""
 _INTEGER: Final = re.compile(r"-?[0-9]{1,18}")
 _OP_CODES: Final = {"0": "get", "1": "put", "2": "append", "3": "append"}
-"""The functions of op codes, as in the labs of MIT's course 6.5840; 3 returns the old text."""
+"""The functions of op codes, as in the labs of MIT's course 6.5840."""
+_APPEND_RETURNING_OLD: Final = 3
 _KINDS: Final = {
     **dict.fromkeys(("false", "0", "call"), "call"),
     **dict.fromkeys(("true", "1", "return"), "return"),
@@ -196,13 +197,14 @@ def operations_from_page(page: Data, line: int, renames: Mapping[str, str]) -> I
     partitions = page.get("Partitions") if isinstance(page, dict) else page
     if not isinstance(partitions, list):
         raise MalformedRecord("Porcupine's HTML page contains no history", line)
-    # Fields outside the operations are named with the next operation.
-    outer_unknown = tuple(_unknown_page_fields(page))
+    # Only an operation can report unknown fields, so those of the page and of a partition go to
+    # the first operation that follows.
+    unreported = tuple(_unknown_page_fields(page))
     for at, partition in enumerate(partitions):
         records = partition.get("History") if isinstance(partition, dict) else None
         if not isinstance(partition, dict) or not isinstance(records, list | None):
             raise MalformedRecord("a partition must have a list of operations, its History", line)
-        outer_unknown += tuple(_unknown_page_fields(partition))
+        unreported += tuple(_unknown_page_fields(partition))
 
         found: list[Operation] = []
         for value in records or ():
@@ -220,14 +222,15 @@ def operations_from_page(page: Data, line: int, renames: Mapping[str, str]) -> I
                     begin,
                     returned,
                     *described,
-                    unknown_fields=(*outer_unknown, *unknown),
+                    unknown_fields=(*unreported, *unknown),
                     extra=_with_metadata(unknown, fields),
                 )
             )
-            outer_unknown = ()
+            unreported = ()
 
         if any(operation.key is not None for operation in found):
-            found = [_with_key(operation) for operation in found]
+            # delete('x') may name a key or an element of a set.  Here other calls have keys.
+            found = [_with_key_of_delete(operation) for operation in found]
         elif len(partitions) > 1:
             # Each partition is an object of its own.
             found = [operation._replace(key=at) for operation in found]
@@ -283,17 +286,18 @@ def _parse_structs(
         )
     f = _function(op, renames)
     key = request.take("key", "k")
-    argument = _argument(f, request)
+    argument = _take_argument(f, request)
 
-    error = _error_in(output)
-    is_empty = not error and not output.has(*_VALUES, *_PRESENCE)
-    answer = _answer(f, output)
-    if is_empty and (f in READS or f in _DEQUEUES) and output.unused_fields("Output"):
+    error = _take_error(output)
+    # Ask first, because ``_take_answer`` removes these fields.
+    lacks_answer = not error and not output.has(*_VALUES, *_PRESENCE)
+    answer = _take_answer(f, output)
+    if lacks_answer and (f in READS or f in _DEQUEUES) and output.unused_fields("Output"):
         # To go on would take the answer as "nothing was there".
         raise MalformedRecord("has no field Value with the answer of this call", number, "Output")
     if argument is None and f in _WRITES and request.unused_fields("Input"):
         raise MalformedRecord("has no field Value with the value to write", number, "Input")
-    if op == 3 and f == "append" and isinstance(answer, str):  # See ``_OP_CODES``.
+    if op == _APPEND_RETURNING_OLD and f == "append" and isinstance(answer, str):
         answer = {PREVIOUS: answer}
     return _Call(f, key, argument, answer, error)
 
@@ -347,14 +351,14 @@ def _never_returned(called: float, returned: float) -> bool:
     leave the field at 0 or -1.
     """
     return (
-        returned >= _NEVER
-        or returned in _MAX_SENTINELS
+        returned >= _NEVER_RETURNED_FROM
+        or returned in _NEVER_RETURNED_TIMES
         or (returned in {0, -1} and returned < called)
     )
 
 
-def _with_key(operation: Operation) -> Operation:
-    """Take the only argument of a delete as its key; for a set it would be an element."""
+def _with_key_of_delete(operation: Operation) -> Operation:
+    """Take the only argument of a delete as its key."""
     if operation.f in DELETES and operation.key is None:
         return operation._replace(key=operation.input, input=None)
     return operation
@@ -387,8 +391,8 @@ def _writes_returning_old(operations: Sequence[Operation]) -> set[str]:
     """Return the kinds of writes that answer with the old value.
 
     A put of "b" that answers "a" may have returned the old value, or a receipt.  We take it for the
-    old value if most such answers are values that were written before.  An append is taken to
-    return the old text unless all its answers end in the piece that it appended.
+    old value if at least half of such answers are values that were written before.  An append is
+    taken to return the old text unless all its answers are empty, or all end in the appended piece.
     """
     first_sent = {
         (str(operation.key), str(operation.input)): operation.called
@@ -398,15 +402,16 @@ def _writes_returning_old(operations: Sequence[Operation]) -> set[str]:
     differing: set[str] = set()
     for operation in operations:
         argument, output = operation.input, operation.output
-        if operation.f not in _WRITES or _completion(operation)[0] != "ok":
+        if operation.f not in _WRITES:
             continue
-        if type(output) is not type(argument) or type(output) is bool:
+        kind, _, _ = _completion(operation)
+        if kind != "ok" or type(output) is not type(argument) or type(output) is bool:
             continue
 
         if operation.f == "append":
             if not str(output).endswith(str(argument)):
                 differing.add(operation.f)
-            if output:
+            if output:  # Nothing votes against an append, so one such answer is enough.
                 old_value_votes[operation.f] += 1
         elif not is_same(output, argument):
             differing.add(operation.f)
@@ -419,11 +424,14 @@ def _writes_returning_old(operations: Sequence[Operation]) -> set[str]:
 
 
 def _end_time(operation: Operation) -> float:
-    """Return when the client was free again: at once, if it gave up at some unknown time.
+    """Return when the client could make its next call.
 
-    Some users end such a call with the history, so its time of return says nothing either.
+    After a time-out, some test programs record the end of the whole history as the time of return,
+    although the client went on.  So a call with an unknown outcome frees its client at once.
+    ErrMaybe is the exception: its time is real.
     """
-    gave_up = _completion(operation)[0] == "info" and not is_err_maybe(operation.error)
+    kind, _, _ = _completion(operation)
+    gave_up = kind == "info" and not is_err_maybe(operation.error)
     return operation.called if gave_up or operation.returned is None else operation.returned
 
 
@@ -462,7 +470,7 @@ class _GoStruct:
         """Remove and return the first of these fields that is there; ``None`` if none is."""
         return next((self._remaining.pop(name) for name in names if name in self._remaining), None)
 
-    def flag(self, *names: str) -> bool | None:
+    def take_flag(self, *names: str) -> bool | None:
         """Remove and return the first of these fields that is true or false, or 1 or 0."""
         flags = [name for name in names if self._remaining.get(name) in (True, False)]
         return bool(self.take(*flags)) if flags else None
@@ -477,9 +485,9 @@ class _GoStruct:
         """Return the fields that are left and say something, by names such as "Output.Rev"."""
         if not self._remaining:
             return {}
-        original_names = _fields({name: name for name in self._names})
+        labels = _fields({name: f"{title}.{name}" for name in self._names})  # By normalized name.
         return {
-            f"{title}.{original_names[name]}" if name in original_names else title: item
+            str(labels.get(name, title)): item  # A plain value, which is no struct, has no name.
             for name, item in self._remaining.items()
             if item not in (None, "")
         }
@@ -492,7 +500,7 @@ def _function(op: str | int, renames: Mapping[str, str]) -> str:
     return renames.get(str(op), "") or renames.get(written, "") or renames.get(canonical, canonical)
 
 
-def _argument(f: str, request: _GoStruct) -> Data:
+def _take_argument(f: str, request: _GoStruct) -> Data:
     """Return the value in an Input: a plain one, [value, version], or [expected, new]."""
     if f == "cas" and request.has(*_EXPECTED):
         value: Data = [request.take(*_EXPECTED), request.take(*_NEW)]
@@ -505,28 +513,28 @@ def _argument(f: str, request: _GoStruct) -> Data:
     return value
 
 
-def _answer(f: str, output: _GoStruct) -> Data:
+def _take_answer(f: str, output: _GoStruct) -> Data:
     """Return the answer in an Output; false stands for "not there" and for "not done".
 
     A flag such as ``Found`` or ``Swapped`` is ``None`` here if the Output has no such field. An old
     value is returned as ``{PREVIOUS: old}``, which the codec of registers understands.
     """
-    is_present, succeeded = output.flag(*_PRESENCE), output.flag(*_SUCCESS)
+    is_present, succeeded = output.take_flag(*_PRESENCE), output.take_flag(*_SUCCESS)
     answer: Data
     if f in READS or f in _DEQUEUES:
-        answer = _read_answer(output, is_present=is_present, succeeded=succeeded)
+        answer = _take_read_answer(output, is_present=is_present, succeeded=succeeded)
     elif f in _LOOKUPS:
         flag = succeeded if is_present is None else is_present
         answer = output.take(*_VALUES) if flag is None else flag
-    elif succeeded is False and (f == "cas" or is_present is None):
-        # The call was not done. But if the Output also has a flag such as ``Found``, all calls
+    elif f == "cas" and succeeded is not None:
+        answer = succeeded
+    elif succeeded is False and is_present is None:
+        # The call was not done.  But if the Output also has a flag such as ``Found``, all calls
         # share one struct, and only a compare-and-set sets ``succeeded``.
         answer = False
-    elif output.has(*_PREVIOUS) and (f != "cas" or succeeded is None):
+    elif output.has(*_PREVIOUS):
         old = output.take(*_PREVIOUS)
         answer = {PREVIOUS: None if is_present is False or old == "" else old}
-    elif f == "cas" and succeeded is True:
-        answer = True
     else:
         answer = output.take(*_VALUES)
         if f in _WRITES and not answer and (version := output.take("version")):
@@ -535,7 +543,9 @@ def _answer(f: str, output: _GoStruct) -> Data:
     return answer
 
 
-def _read_answer(output: _GoStruct, *, is_present: bool | None, succeeded: bool | None) -> Data:
+def _take_read_answer(
+    output: _GoStruct, *, is_present: bool | None, succeeded: bool | None
+) -> Data:
     """Return what a read or a dequeue found; a flag is ``None`` if the Output does not have it."""
     value, version = output.take(*_VALUES), output.take("version")
     if is_present is False:
@@ -545,13 +555,13 @@ def _read_answer(output: _GoStruct, *, is_present: bool | None, succeeded: bool 
     return value if version is None else [value, version]
 
 
-def _error_in(output: _GoStruct) -> str:
-    is_unknown = output.flag("unknown")
-    error = _error(output.take("err", "error"))
+def _take_error(output: _GoStruct) -> str:
+    is_unknown = output.take_flag("unknown")
+    error = _error_unless_ok(output.take("err", "error"))
     return "unknown" if is_unknown else error
 
 
-def _error(value: Data) -> str:
+def _error_unless_ok(value: Data) -> str:
     error = to_text(value)
     return "" if error.lower() == "ok" else error
 
@@ -562,16 +572,16 @@ def _parse_description(text: str, line: int, renames: Mapping[str, str]) -> _Cal
     if parts is None:
         raise MalformedRecord(f"{text[:60]!r} does not have the form f(key, value) -> answer", line)
     f = _function(parts["f"], renames)
-    args = _parse_list(parts["given"])
-    output = parts["told"] or ""
-    answers = _parse_list(output[1:-1] if output.startswith("(") else output)
+    args = _parse_list(parts["arguments"])
+    answer_text = parts["answer"] or ""
+    answers = _parse_list(answer_text[1:-1] if answer_text.startswith("(") else answer_text)
     is_versioned = f in READS and len(answers) == 3  # A value, its version and an error.
     if len(answers) > 1 and not is_versioned:
         raise MalformedRecord(f"{text[:60]!r} has more than one answer", line)
 
     if f not in READS:
         key, argument = _split_arguments(f, args)
-        answer, error = _described_answer(f, answers[0] if answers else None, output)
+        answer, error = _described_answer(f, answers[0] if answers else None, answer_text)
         return _Call(f, key, argument, answer, error)
 
     if len(args) > 1:
@@ -579,9 +589,13 @@ def _parse_description(text: str, line: int, renames: Mapping[str, str]) -> _Cal
     key = args[0] if args else None
     if is_versioned:
         value, version, status = answers
-        return _Call(f, key, input=None, output=[value, _integer(version)], error=_error(status))
-    sounds_like_error = output in _INDETERMINATE_ERRORS or _NOT_FOUND_ERROR.search(output.lower())
-    error = output if sounds_like_error and not _is_quoted(output) else ""
+        return _Call(
+            f, key, input=None, output=[value, _integer(version)], error=_error_unless_ok(status)
+        )
+    sounds_like_error = answer_text in _INDETERMINATE_ERRORS or _NOT_FOUND_ERROR.search(
+        answer_text.lower()
+    )
+    error = answer_text if sounds_like_error and not _is_quoted(answer_text) else ""
     return _Call(f, key, input=None, output=answers[0] if answers else None, error=error)
 
 
@@ -604,14 +618,14 @@ def _split_arguments(f: str, args: list[Data]) -> tuple[Data, Data]:
     return key, args or None
 
 
-def _described_answer(f: str, answer: Data, output: str) -> tuple[Data, str]:
-    """Return the answer and the error of a call that is no read; ``output`` follows its "->"."""
-    if answer in ("true", "false") or (f == "cas" and output == "fail"):
+def _described_answer(f: str, answer: Data, answer_text: str) -> tuple[Data, str]:
+    """Return the answer and the error of a call that is no read."""
+    if answer in ("true", "false") or (f == "cas" and answer_text == "fail"):
         return answer == "true", ""
-    if isinstance(answer, str) and (not _is_quoted(output) or answer.startswith("Err")):
-        return None, _error(answer)
+    if isinstance(answer, str) and (not _is_quoted(answer_text) or answer.startswith("Err")):
+        return None, _error_unless_ok(answer)  # It is a status, such as OK or 'ErrNoKey'.
     if f == "append" and isinstance(answer, str):
-        return {PREVIOUS: answer}, ""  # That is how MIT's course describes its op 3.
+        return {PREVIOUS: answer}, ""  # MIT's course describes ``_APPEND_RETURNING_OLD`` so.
     return answer, ""
 
 
