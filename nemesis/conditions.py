@@ -81,7 +81,7 @@ class Skewed(Struct, frozen=True, tag_field="condition", tag="skewed"):
 
 DRIFT_MIN_PPM: Final = -500_000
 DRIFT_MAX_PPM: Final = 1_000_000
-"""A clock runs at least half as fast as it should, and at most twice as fast."""
+"""A clock runs at least half as fast as it should, and at most twice as fast; a guess."""
 
 
 class Drifting(Struct, frozen=True, tag_field="condition", tag="drifting"):

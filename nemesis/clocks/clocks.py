@@ -26,10 +26,12 @@ from hearsay.nemesis.faults.fault import Fault
 from hearsay.nemesis.supervisor.handler import Handler
 from hearsay.system_under_test.interface.node_handle import Node
 
+# Both times are guesses.
 READ_TIMEOUT_S: Final = 1.0
 """The seconds to wait for a node to read a bumped clock, which stays wrong after the fault."""
 
 _POLL_INTERVAL_S: Final = 0.05
+"""How often we look meanwhile whether it has done so."""
 
 
 class Clocks:

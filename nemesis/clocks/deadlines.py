@@ -37,15 +37,18 @@ from hearsay.nemesis.supervisor.system_call import SideEffect, SystemCall
 from hearsay.system_under_test.programs.processes.linux import call_libc
 
 CHECK_INTERVAL_NS: Final = 100 * MS
-"""How long it may take until a held thread notices a signal, or a jump of its clock."""
+"""How long it may take until a held thread notices a signal, or a jump of its clock; a guess."""
 MANY_THREADS: Final = 16
 """While its clock is right, a process in which so many threads have waited is left to the kernel.
 
 Each request passes through several of its threads, and holding them would delay every step.
+The number is a guess.
 """
 
 _TIMER_ABSTIME: Final = 1
 _FUTEX_CMD_MASK, _FUTEX_WAIT_BITSET, _FUTEX_CLOCK_REALTIME = 0x7F, 9, 0x100
+_FUTEX_DEADLINE_BIT: Final = 8
+"""This bit is set in each command that takes an absolute deadline: 9, 11 and 13."""
 _FUTEX_PI_WAITS: Final = (11, 13)
 """``FUTEX_WAIT_REQUEUE_PI`` and ``FUTEX_LOCK_PI2``, in which the kernel itself takes a lock."""
 _SIGSTOP_MASK: Final = 1 << signal.SIGSTOP - 1
@@ -56,8 +59,9 @@ class DeadlineHandler:
 
     traps: Final = (
         # A call is trapped only if it has a deadline: the argument that points to one is not NULL,
-        # or its flags say that the time is absolute.  Of futex, only commands from 8 on have one.
-        Trap("futex").if_argument_has(1, bits=8).if_argument_has(3),
+        # or its flags say that the time is absolute.  Arguments count from 0, as in
+        # futex(word, command, value, deadline) and timer_settime(timer, flags, ...).
+        Trap("futex").if_argument_has(1, _FUTEX_DEADLINE_BIT).if_argument_has(3),
         Trap("clock_nanosleep"),
         *(
             Trap(name).if_argument_has(1, _TIMER_ABSTIME)
@@ -89,8 +93,9 @@ class DeadlineHandler:
                 if command & _FUTEX_CMD_MASK == _FUTEX_WAIT_BITSET:
                     [clock] = _clocks_of_deadline(call)
                     return self._wait(call, clock, _read_timespec_ns(call, deadline))
-                if command & _FUTEX_CMD_MASK not in _FUTEX_PI_WAITS:
-                    return None
+                if command & _FUTEX_CMD_MASK in _FUTEX_PI_WAITS:
+                    self._warn_if_clock_is_wrong(call)
+                return None
             case "clock_nanosleep", (clock, flags, request, *_):
                 if flags & _TIMER_ABSTIME:
                     return self._wait(call, clock, _read_timespec_ns(call, request))
@@ -98,32 +103,33 @@ class DeadlineHandler:
             case "timerfd_settime", _:
                 return self._set_timer(call)
             case _:
-                pass
+                self._warn_if_clock_is_wrong(call)
+                return None
 
-        # The other calls cannot be held, since the kernel does more in them than waiting.
+    def _warn_if_clock_is_wrong(self, call: SystemCall) -> None:
+        """Deal with a call that cannot be held, since the kernel does more in it than waiting."""
         if not all(map(self._is_accurate, _clocks_of_deadline(call))):
             call.side_effect = SideEffect(
                 f"it gave {call.name} a deadline while its clock was wrong, and Hearsay cannot"
                 " make that call follow a wrong clock"
             )
-        return None
 
     def _is_accurate(self, clock: int) -> bool:
         now = self._clocks.read(clock)
         return now is None or (now.node_ns == now.true_ns and not now.drift_ppm)
 
-    def _is_never_early(self, now: ClockReading, left_ns: int) -> bool:
-        """Return whether the node's clock will have gained ``left_ns`` when the kernel's has."""
+    def _kernel_waits_long_enough(self, now: ClockReading, left_ns: int) -> bool:
+        """Return whether the node's clock is not slow, and cannot become so within ``left_ns``."""
         return now.drift_ppm >= 0 and (left_ns <= now.steady_ns or not self._may_slow_down)
 
     def _sleep(self, call: SystemCall, clock: int, duration_ns: int) -> Decision:
         if self._clocks.read(clock) is None:  # Faults do not affect this clock.
             return None
         now = self._clocks.read(time.CLOCK_MONOTONIC)
-        if now is None or self._is_never_early(now, duration_ns):
+        if now is None or self._kernel_waits_long_enough(now, duration_ns):
             return None
         wait = _TimedWait(call, self._clocks, time.CLOCK_MONOTONIC, now.node_ns + duration_ns)
-        return wait.poll(is_held=False)
+        return wait.poll(is_first_poll=True)
 
     def _wait(self, call: SystemCall, clock: int, deadline_ns: int) -> Decision:
         if (now := self._clocks.read(clock)) is None:
@@ -135,16 +141,18 @@ class DeadlineHandler:
         if clock in WALL_CLOCKS:
             kernel_can_wait = left_ns <= now.steady_ns
         else:
-            kernel_can_wait = self._is_never_early(now, left_ns)
+            kernel_can_wait = self._kernel_waits_long_enough(now, left_ns)
         if kernel_can_wait and self._is_accurate(clock):
             return None
 
-        word = self._futex_word(call) if call.name == "futex" else None
-        if word and self._thread_counts[word.pid] >= MANY_THREADS and self._is_accurate(clock):
+        word = self._register_futex_waiter(call) if call.name == "futex" else None
+        is_too_busy_to_hold = word is not None and self._thread_counts[word.pid] >= MANY_THREADS
+        if is_too_busy_to_hold and self._is_accurate(clock):
             return None
-        return _TimedWait(call, self._clocks, clock, deadline_ns, word).poll(is_held=False)
+        return _TimedWait(call, self._clocks, clock, deadline_ns, word).poll(is_first_poll=True)
 
-    def _futex_word(self, futex: SystemCall) -> FutexWord:
+    def _register_futex_waiter(self, futex: SystemCall) -> FutexWord:
+        """Count the calling thread for its process, and return the word that it waits on."""
         address, _, expected, *_ = futex.arguments
         if futex.tid not in self._pid_by_thread:
             self._pid_by_thread[futex.tid] = process = futex.pid()
@@ -155,24 +163,24 @@ class DeadlineHandler:
 
     def _set_timer(self, call: SystemCall) -> SyscallResult | None:
         """Set a timerfd in the caller's place, to the true time of its deadline."""
-        descriptor, flags, new, old, *_ = call.arguments
+        descriptor, flags, new_at, old_at, *_ = call.arguments
         timer = call.read_proc(f"fdinfo/{descriptor & 0xFFFF_FFFF}").partition("clockid:")[2]
         clock = int(timer.partition("\n")[0])
 
-        # ``new`` points to two timespecs: the timer's interval, and then its deadline.
-        deadline_ns = _read_timespec_ns(call, new + TIMESPEC.size)
+        # ``new_at`` points to two timespecs: the timer's interval, and then its deadline.
+        deadline_ns = _read_timespec_ns(call, new_at + TIMESPEC.size)
         # The kernel can make the call if it disarms the timer (a deadline of 0), if the clock is
         # right, or if faults leave this clock alone.
         if not deadline_ns or self._is_accurate(clock) or (now := self._clocks.read(clock)) is None:
             return None
-        if deadline_ns <= min(now.node_ns, now.true_ns) and not _read_timespec_ns(call, new):
-            # The deadline has passed by both clocks and the interval is 0, so the timer fires
-            # immediately and only once, by either clock.
-            return None
+        if deadline_ns <= min(now.node_ns, now.true_ns):
+            interval_ns = _read_timespec_ns(call, new_at)
+            if interval_ns == 0:
+                return None  # By either clock, the timer fires immediately and only once.
 
         true_left_ns = (deadline_ns - now.node_ns) * PPM // (PPM + now.drift_ppm)
         true_ns = max(1, now.true_ns + true_left_ns)  # A deadline of 0 would disarm the timer.
-        new_value = call.read(new, TIMESPEC.size) + TIMESPEC.pack(*divmod(true_ns, SECOND))
+        new_value = call.read(new_at, TIMESPEC.size) + TIMESPEC.pack(*divmod(true_ns, SECOND))
         old_value = ctypes.create_string_buffer(len(new_value))
         if (timerfd := call.duplicate()) is None:
             raise PermissionError(
@@ -182,8 +190,8 @@ class DeadlineHandler:
             call_libc("timerfd_settime", timerfd, flags, new_value, ctypes.addressof(old_value))
         finally:
             os.close(timerfd)
-        if old:
-            call.write(old, old_value.raw)
+        if old_at:
+            call.write(old_at, old_value.raw)
         return SyscallResult()
 
 
@@ -204,7 +212,7 @@ class _TimedWait:
         self._deadline_ns = deadline_ns
         self._word = word
 
-    def poll(self, *, is_held: bool = True) -> Decision:
+    def poll(self, *, is_first_poll: bool = False) -> Decision:
         """Answer the call if its wait is over, and else hold it a little longer."""
         call, word = self._call, self._word
         if word and self._has_changed(word):
@@ -215,7 +223,7 @@ class _TimedWait:
             # Only a futex has a word. It fails at its deadline, whereas a sleep succeeds.
             return SyscallResult(errno.ETIMEDOUT if word else 0)
 
-        if is_held and _has_pending_signal(call):
+        if not is_first_poll and _has_pending_signal(call):
             # An interrupted relative sleep reports the time that is left, if the caller wants it.
             _, flags, _, remaining, *_ = call.arguments
             if not word and not flags & _TIMER_ABSTIME and remaining:
@@ -241,8 +249,8 @@ def _clocks_of_deadline(call: SystemCall) -> Sequence[int]:
             return [clock]
         case "mq_timedsend" | "mq_timedreceive", _:
             return [time.CLOCK_REALTIME]
-        case _, (_, _, new, *_) if not _read_timespec_ns(call, new + TIMESPEC.size):
-            return []  # It sets a timer, and a deadline of 0 disarms that.
+        case "timer_settime" | "timerfd_settime", _ if _disarms_timer(call):
+            return []
         case "timer_settime", (timer_id, *_):
             with suppress(FileNotFoundError):  # Not every kernel lists the timers.
                 timer = rf"(?ms)^ID: {timer_id}$.*?^ClockID: (\S+)"
@@ -250,6 +258,12 @@ def _clocks_of_deadline(call: SystemCall) -> Sequence[int]:
         case _:
             pass
     return [time.CLOCK_REALTIME, time.CLOCK_MONOTONIC]
+
+
+def _disarms_timer(call: SystemCall) -> bool:
+    """Return whether ``call`` sets a timer's deadline, which follows its interval, to 0."""
+    _, _, new_at, *_ = call.arguments
+    return _read_timespec_ns(call, new_at + TIMESPEC.size) == 0
 
 
 def _read_timespec_ns(call: SystemCall, address: int) -> int:

@@ -100,7 +100,7 @@ class Deviation:
                 case _:
                     assert_never(condition)
             causes.append(active)
-        # Several drifts add up and could stop the clock, so it keeps a tenth of its speed.
+        # Several drifts could add up and stop the clock, so it keeps 1/10 of its speed; a guess.
         ppm = max(ppm, PPM // 10 - PPM)
         return ClockState(
             gained_ns=self._gained_ns + (now_ns - self._changed_ns) * ppm // PPM,

@@ -52,14 +52,14 @@ from hearsay.nemesis.supervisor.system_call import SideEffect, SystemCall
 
 TIMESPEC: Final = struct.Struct("=qq")
 LEASE_NS: Final = 100 * MS
-"""A longer lease delays faults; a shorter one makes the node wait for the harness more often."""
+"""A guess: a longer lease delays faults, and a shorter one makes the node ask more often."""
 
 _ARCH_SET_FS: Final = 0x1002
 _UNTIL_BYTES: Final = 8
 _EARLY_TIMEOUTS: Final = SideEffect(
     "its clock ran slow, but the time-outs of poll, epoll and timers stayed in true time, and so"
     " may have ended too early",
-    duration_ns=3 * LEASE_NS,  # The slow lease itself, and the time to notice a death.
+    duration_ns=3 * LEASE_NS,  # The slow lease itself, and time to notice a death; a guess.
 )
 
 
@@ -106,22 +106,25 @@ class LeasedTime:
             yield max(monotonic_ns(), self._lease.until_ns)
 
     def handle(self, call: SystemCall) -> SyscallResult | None:
-        request, address = call.arguments[:2]
         if call.name != "arch_prctl":
             return self._emulate_clock_read(call)
+        request, address = call.arguments[:2]
+        if request == REQUEST_LEASE:
+            return self._answer_lease_request(call, address)
         # A program sets up its thread-local storage as it starts, so it gets the stub now.
         if request == _ARCH_SET_FS:
             _apply_patch(self._patch, call)
-        if request != REQUEST_LEASE:
-            return None
+        return None
 
+    def _answer_lease_request(self, call: SystemCall, address: int) -> SyscallResult:
         granted, _ = self._grant_lease()
         if granted.ppm < 0:
             call.side_effect = _EARLY_TIMEOUTS
         lease = granted.pack()
         # The process has this lease already if another of its threads asked first.
         if call.read(address, len(lease)) != lease:
-            # The stub reads `until_ns` before and after the rest, and so notices a torn lease.
+            # `until_ns` is the first field.  Zero it, write the rest, and then set it: the stub
+            # reads it before and after the rest, and so notices a half-written lease.
             call.write(address, bytes(_UNTIL_BYTES))
             call.write(address + _UNTIL_BYTES, lease[_UNTIL_BYTES:])
             call.write(address, lease[:_UNTIL_BYTES])
@@ -170,10 +173,13 @@ class LeasedTime:
             now_ns = monotonic_ns()
             if now_ns >= (old := self._lease).until_ns:
                 state = self._deviation.at(now_ns)
+                until_ns = now_ns + LEASE_NS
+                if state.until_ns:  # The clock is going to jump then.
+                    until_ns = min(until_ns, state.until_ns)
                 self._lease = TimeLease(
-                    until_ns=min(now_ns + LEASE_NS, state.until_ns or now_ns + LEASE_NS),
+                    until_ns=until_ns,
                     since_ns=now_ns,
-                    error_ns=state.gained_ns,
+                    gained_ns=state.gained_ns,
                     ppm=state.ppm,
                     floor_ns=old.node_time_ns(old.until_ns),  # Against errors of rounding.
                     wall_ns=state.wall_ns,
@@ -187,9 +193,9 @@ def vdso_unsupported_reason() -> str | None:
     if (machine := os.uname().machine) != "x86_64":
         return f"clock faults need x86-64, and this machine is {machine}"
     try:
-        # Only the place of the stub is needed here, so any twelve numbers will do as the origins.
-        # The trial writes back the byte that is there.
-        offset = _plan_own_patch(CLOCKS)[0].offset + _own_vdso().start
+        # The trial writes back the byte that is at the place of the stub.
+        stub, *_ = _plan_own_patch(origins_ns=[0] * len(CLOCKS))
+        offset = stub.offset + _own_vdso().start
         with Path("/proc/self/mem").open("r+b", buffering=0) as memory:
             first_byte = os.pread(memory.fileno(), 1, offset)
             try:
@@ -212,7 +218,8 @@ def _apply_patch(patch: Sequence[Edit], call: SystemCall) -> None:
     """Put the stub into the calling process, unless it has one."""
     if not (vdso := _find_vdso(call.read_proc("maps"))):
         return  # The program has removed it, or the process was killed meanwhile.
-    if call.read(vdso.start + patch[0].offset, len(STUB)) != STUB:
+    stub, *_ = patch
+    if call.read(vdso.start + stub.offset, len(STUB)) != STUB:
         for offset, data in patch:
             call.write(vdso.start + offset, data)
 
@@ -230,10 +237,10 @@ def _own_vdso() -> range:
     return vdso
 
 
-def _find_vdso(maps: str) -> range:
+def _find_vdso(maps: str) -> range | None:
     """Return the addresses of the vDSO, given the text of /proc/PID/maps."""
     for line in maps.splitlines():
         if line.endswith(" [vdso]"):
             start, end = line.split()[0].split("-")
             return range(int(start, 16), int(end, 16))
-    return range(0)
+    return None

@@ -38,7 +38,9 @@ REQUEST_LEASE: Final = TRUE_TIME_MAGIC
 CLOCKS: Final = range(12)
 """The numbers of the kernel's clocks, from CLOCK_REALTIME to CLOCK_TAI."""
 WALL_CLOCKS: Final = frozenset({0, 5, 8, 11})
+"""REALTIME, REALTIME_COARSE, REALTIME_ALARM and TAI."""
 MONOTONIC_CLOCKS: Final = frozenset({1, 4, 6, 7, 9})
+"""MONOTONIC, MONOTONIC_RAW, MONOTONIC_COARSE, BOOTTIME and BOOTTIME_ALARM."""
 
 _ENTRY_OFFSETS: Final = {"clock_gettime": 0, "gettimeofday": 16, "time": 32}
 """Where each function begins in the stub."""
@@ -53,13 +55,13 @@ _SYMBOL: Final = struct.Struct("<I4xQQ")
 class TimeLease(NamedTuple):
     """What the clocks show from ``since_ns`` to ``until_ns``, in true monotonic time.
 
-    At the time t, that is ``t + error + (t - since) * ppm / 1e6``, plus the clock's origin.
+    At the time t, that is ``t + gained + (t - since) * ppm / 1e6``, plus the clock's origin.
     Monotonic clocks show at least ``floor_ns``, plus their origin.  Wall clocks add ``wall_ns``.
     """
 
     until_ns: int
     since_ns: int
-    error_ns: int
+    gained_ns: int
     ppm: int
     floor_ns: int
     wall_ns: int
@@ -69,8 +71,8 @@ class TimeLease(NamedTuple):
 
     def node_time_ns(self, now_ns: int, *, is_wall: bool = False) -> int:
         """Compute what the stub shows at the true time ``now_ns``, without the clock's origin."""
-        gained_ns = abs((now_ns - self.since_ns) * self.ppm) // PPM  # The stub rounds towards zero.
-        time_ns = now_ns + self.error_ns + (gained_ns if self.ppm > 0 else -gained_ns)
+        drift_ns = abs((now_ns - self.since_ns) * self.ppm) // PPM  # The stub rounds towards zero.
+        time_ns = now_ns + self.gained_ns + (drift_ns if self.ppm > 0 else -drift_ns)
         return time_ns + self.wall_ns if is_wall else max(time_ns, self.floor_ns)
 
 
@@ -106,15 +108,18 @@ def plan_patch(image: bytes, origins_ns: Sequence[int]) -> tuple[Edit, ...]:
     for function, entry in _ENTRY_OFFSETS.items():
         start, size = _find_symbol(image, function)
         end = start + size
+        jump_start = start
         if image.startswith(_ENDBR64, start):  # An indirect call must land on this instruction.
-            start += len(_ENDBR64)
-        after = start + _JUMP.size
-        # A function may be a mere jump of two bytes; padding goes on to a multiple of 16.
-        # Our jump may then reach beyond the function's end, but only into that padding.
-        if after > end and not (image.startswith(_PADDING, end) and after <= end + -end % 16):
+            jump_start += len(_ENDBR64)
+        jump_end = jump_start + _JUMP.size
+
+        # A function may be a mere jump of two bytes.  Ours may then reach into the padding after
+        # it, which goes on to a multiple of 16.
+        padding_bytes = -end % 16 if image.startswith(_PADDING, end) else 0
+        if jump_end > end + padding_bytes:
             raise UnknownLayout(f"has no room for a jump in {function}")
         # 0xE9 is JMP, whose distance counts from the end of the instruction.
-        edits.append(Edit(start, _JUMP.pack(0xE9, offset + entry - after)))
+        edits.append(Edit(jump_start, _JUMP.pack(0xE9, offset + entry - jump_end)))
     return tuple(edits)
 
 
