@@ -47,7 +47,7 @@ class Backup:
     since is lost by that.  Other data come back only with a copy of the whole directory, which is
     kept only until the node serves clients again.
 
-    Suppose that a fault flips a bit in the log of n0 (``patch``). If n0 refuses to start,
+    Suppose that a fault flips a bit in the log of n0 (``overwrite``). If n0 refuses to start,
     ``repair`` flips it back, and n0 is whole again. If n0 runs instead (``accept_damage``), the bit
     can still be flipped back later. But n0 may have built on it, so it stays ``is_damaged``.
 
@@ -61,23 +61,24 @@ class Backup:
         self._directory = directory
         self._excluded = excluded
         self._copy = directory.with_name(f"{directory.name}.undamaged")
-        self._patches: list[Overwrite] = []
-        self._has_lost_data = False
-        self._was_ready = False
-        self._is_irreversible = False
+        self._overwrites: list[Overwrite] = []
+        self._only_copy_can_repair = False
+        self._copy_may_be_outdated = False
+        self._has_lasting_damage = False
         """True if the files will never be as they would have been without damage."""
 
-    def patch(self, patch: Overwrite) -> None:
-        self._copy_directory()
-        patch.apply()
-        self._patches.append(patch)
+    def overwrite(self, overwrite: Overwrite) -> None:
+        self._begin_damage()
+        overwrite.apply()
+        self._overwrites.append(overwrite)
 
     def prepare_for_loss(self) -> None:
         """Prepare for damage that takes data away; the node must be down."""
-        self._copy_directory()
-        self._has_lost_data = True
+        self._begin_damage()
+        self._only_copy_can_repair = True
 
-    def _copy_directory(self) -> None:
+    def _begin_damage(self) -> None:
+        """Mark the files as damaged, and copy the directory unless earlier damage has done so."""
         self.is_damaged = True
         if self._copy.exists():
             return
@@ -91,8 +92,8 @@ class Backup:
         """Delete the node's files, and with them all their damage."""
         self._empty_directory()
         self._drop_copy()
-        self._patches.clear()
-        self.is_damaged = self._is_irreversible = False
+        self._overwrites.clear()
+        self.is_damaged = self._has_lasting_damage = False
 
     def _empty_directory(self) -> None:
         """Delete all that the node has in its directory, but nothing behind a link or a mount."""
@@ -102,38 +103,40 @@ class Backup:
 
     def record_ready(self) -> None:
         """Note that the node became ready; the copy may lack what it has told others since."""
-        self._was_ready = True
+        self._copy_may_be_outdated = True
 
     def accept_damage(self) -> None:
         """Note that the node runs with the damage, which may spread from now on."""
-        self._is_irreversible = True
+        self._has_lasting_damage = True
         self._drop_copy()
 
     def repair(self) -> bool:
         """Undo as much damage as is possible while the node is down; return whether any was."""
-        reverted = self._revert()
-        # Reverting is not enough if data were taken away, or if a patch could not be reverted
+        reverted = self._revert_overwrites()
+        # Reverting is not enough if data were taken away, or if an overwrite cannot be reverted
         # because the node has changed those bytes or their file.
-        needs_copy = self._copy.exists() and (self._has_lost_data or not all(reverted))
+        needs_copy = self._copy.exists() and (self._only_copy_can_repair or not all(reverted))
         if needs_copy:
-            if self._was_ready:  # The copy lacks whatever the node has written since.
-                self._is_irreversible = True
+            if self._copy_may_be_outdated:
+                self._has_lasting_damage = True
             self._empty_directory()
             mounts.move_into(self._directory, self._copy)
-            self._revert()  # Some patches may be older than the copy.
+            self._revert_overwrites()  # Some overwrites may be older than the copy.
 
         self._drop_copy()
-        self._patches.clear()
-        self.is_damaged = self._is_irreversible
+        self._overwrites.clear()
+        self.is_damaged = self._has_lasting_damage
         return needs_copy or any(reverted)
 
-    def _revert(self) -> list[bool]:
-        """Undo the patches, newest first; return for each whether that was still possible."""
+    def _revert_overwrites(self) -> list[bool]:
+        """Undo the overwrites, newest first; return for each whether that was still possible."""
         own = unshared_files(self._directory)
-        return [patch.path in own and patch.revert() for patch in reversed(self._patches)]
+        return [
+            overwrite.path in own and overwrite.revert() for overwrite in reversed(self._overwrites)
+        ]
 
     def _drop_copy(self) -> None:
-        self._has_lost_data = self._was_ready = False
+        self._only_copy_can_repair = self._copy_may_be_outdated = False
         mounts.remove_tree(self._copy)
 
 

@@ -18,7 +18,7 @@ import threading
 from collections.abc import Awaitable, Callable, Collection, Mapping, Sequence
 from dataclasses import dataclass
 from pathlib import Path
-from typing import Final
+from typing import Final, NamedTuple
 
 from hearsay.base.globs import matches, recursive_glob
 from hearsay.base.tasks import spawn
@@ -34,12 +34,13 @@ from hearsay.nemesis.supervisor.handler import Decision, Hold
 from hearsay.nemesis.supervisor.system_call import RENAMES, SYNCS, WRITES, SystemCall
 from hearsay.system_under_test.programs.processes import tree
 
+# These times are guesses.
 LINGER_S: Final = 0.05
 """How long a call is held before the kill, so that other threads can acknowledge too early."""
 TEAR_TIMEOUT_S: Final = 1.5
 """How long to wait for a write to tear."""
 RARE_TIMEOUT_S: Final = RARE_WAIT_S + ROUTINE_WAIT_S + 0.3
-"""How long a crash at a rare step stays armed at least, so that a routine step can stand in."""
+"""A crash at a rare step stays armed until it accepts any step, and 0.3 s more to meet one."""
 RETURN_TIMEOUT_S: Final = 10.0
 """How long to wait for the call after which a node is to crash; its disk may be slow."""
 
@@ -59,7 +60,7 @@ _AFTER: Final = frozenset(
 class _CrashPoint:
     """A crash at call no. ``count``, of which the node has made ``seen``.
 
-    ``reached`` gets the call and a description of it, or ``None`` if it never came. With
+    ``hit`` gets the call and a description of it, or ``None`` if it never came. With
     ``tear_rng``, only writes that can be torn count, and ``tear_rng`` chooses the offset.
     ``is_after`` says whether the call is made before the node crashes. A crash at a rare step
     begins to wait when it is armed, and again at the first call that it sees.
@@ -68,12 +69,16 @@ class _CrashPoint:
     moment: CrashMoment
     count: int
     globs: Sequence[str]
-    reached: asyncio.Future[tuple[SystemCall, str] | None]
+    hit: asyncio.Future[tuple[SystemCall, str] | None]
     tear_rng: random.Random | None
     waits_since_s: float
     is_after: bool
     has_seen_call: bool = False
     seen: int = 0
+
+    @property
+    def is_reached(self) -> bool:
+        return self.seen >= self.count
 
 
 class CrashPoints:
@@ -116,12 +121,11 @@ class CrashPoints:
         """
         await self.disarm()
         globs = (recursive_glob(glob),) if glob else self._files
-        reached = asyncio.get_running_loop().create_future()
         self._point = _CrashPoint(
             moment=moment,
             count=count,
             globs=globs,
-            reached=reached,
+            hit=asyncio.get_running_loop().create_future(),
             tear_rng=tear_rng,
             waits_since_s=monotonic_seconds(),
             is_after=moment in _AFTER,
@@ -138,9 +142,9 @@ class CrashPoints:
     async def disarm(self) -> None:
         """Cancel the crash point; if it has been reached, wait until the node is dead."""
         with self._lock:
-            if (point := self._point) is not None and point.seen < point.count:
+            if (point := self._point) is not None and not point.is_reached:
                 self._point = None
-                point.reached.set_result(None)
+                point.hit.set_result(None)
         if self._crash_task is not None:
             await asyncio.wait([self._crash_task])
 
@@ -148,9 +152,9 @@ class CrashPoints:
         """Disarm, and say once where the node has crashed, or how far it was from that."""
         while (point := self._point) and point.moment is CrashMoment.RARE:
             left_s = point.waits_since_s + RARE_TIMEOUT_S - monotonic_seconds()
-            if point.reached.done() or left_s <= 0:
+            if point.hit.done() or left_s <= 0:
                 break
-            await asyncio.wait([point.reached], timeout=left_s)
+            await asyncio.wait([point.hit], timeout=left_s)
         await self.disarm()
         evidence = self._evidence
         self._evidence = Evidence()
@@ -168,28 +172,29 @@ class CrashPoints:
         with self._lock:
             if point is not self._point or not names:
                 return None
-            is_match = point.seen < point.count and self._matches(point, call, names)
-            if is_match and self._has_waited_for(point, step):
+            is_match = not point.is_reached and self._matches(point, call, names)
+            if is_match and self._offer_step(point, step):
                 point.seen += 1
-                if point.seen == point.count:
+                if point.is_reached:
                     self._reach(point, call, step, names)
 
             # Other threads wait, too: what they wrote meanwhile could make up for the lost call.
-            is_due = point.seen == point.count and not point.is_after
-            return Hold(math.inf) if is_due else None
+            crashes_before_call = point.is_reached and not point.is_after
+            return Hold(math.inf) if crashes_before_call else None
 
     def _reach(
         self, point: _CrashPoint, call: SystemCall, step: FileStep | None, names: Sequence[str]
     ) -> None:
         """Tell the task that waits for ``point`` that ``call`` is the one to crash at."""
         hits = self._steps.record_hit(step) if step else 0
-        if point.moment is CrashMoment.RARE:  # Before and after a step take turns.
+        if point.moment is CrashMoment.RARE:
+            # The first crash at a step comes before the call, the second after it, and so on.
             point.is_after = hits % 2 == 0
         call.stop_on_return = point.is_after
 
         remark = " (a rare step)" if step and step.is_rare else ""
         found = call, f"{call.name} of {' to '.join(names)}{remark}"
-        point.reached.get_loop().call_soon_threadsafe(point.reached.set_result, found)
+        point.hit.get_loop().call_soon_threadsafe(point.hit.set_result, found)
 
     def _record_step(self, call: SystemCall) -> FileStep | None:
         """Note and return the step that ``call`` is; ``None`` if it is not on the node's files."""
@@ -198,8 +203,8 @@ class CrashPoints:
             return None
         return self._steps.record_call(self._directory.name, call.name, names, monotonic_seconds())
 
-    def _has_waited_for(self, point: _CrashPoint, step: FileStep | None) -> bool:
-        """Return whether ``point`` accepts ``step`` by now; only ``RARE`` waits for better ones."""
+    def _offer_step(self, point: _CrashPoint, step: FileStep | None) -> bool:
+        """Return whether ``point`` accepts ``step``.  ``RARE`` waits anew from the first offer."""
         if point.moment is not CrashMoment.RARE or step is None:
             return True
         # A stall must not use up the wait, or the first call after it would be hit every time.
@@ -214,18 +219,20 @@ class CrashPoints:
             and any(matches(name, glob) for name in names for glob in point.globs)
             and not call.is_on_special_file
             # A write can be torn only if there is an offset at which it may end early.
-            and (point.tear_rng is None or bool(_tear_offsets(call)[1]))
+            and (point.tear_rng is None or bool(_tear_offsets(call).ends))
         )
 
     async def _crash_at(self, point: _CrashPoint) -> None:
-        if (reached := await point.reached) is None:
-            what = "such calls" if point.tear_rng is None else "writes that a crash can cut short"
-            calls = f"{what} of {self._directory.name} on {', '.join(point.globs)}"
+        if (reached := await point.hit) is None:
+            counted = (
+                "such calls" if point.tear_rng is None else "writes that a crash can cut short"
+            )
+            calls = f"{counted} of {self._directory.name} on {', '.join(point.globs)}"
             self._evidence = Evidence(f"{calls}: {point.seen:,}", effect=False)
             return
 
-        call, what = reached
-        problem = ""
+        call, call_text = reached
+        tear_failure = ""
         if point.is_after:
             when = "after"
             expired = loop_deadline(RETURN_TIMEOUT_S)
@@ -237,28 +244,35 @@ class CrashPoints:
             try:
                 written = 0 if point.tear_rng is None else _write_prefix(call, point.tear_rng)
             except OSError as error:
-                written, problem = 0, f", which Hearsay could not tear: {error.strerror}"
+                written, tear_failure = 0, f", which Hearsay could not tear: {error.strerror}"
             when = f"after {format_count(written, 'byte')} of a" if written else "before"
 
         await self._kill()
         self._point = None
-        description = f"{self._directory.name} crashed {when} {what}{problem}"
-        self._evidence = Evidence(description, effect=not problem)
+        description = f"{self._directory.name} crashed {when} {call_text}{tear_failure}"
+        self._evidence = Evidence(description, effect=not tear_failure)
 
 
-def _tear_offsets(call: SystemCall) -> tuple[int, range]:
-    """Return where a write begins, and the offsets at which a crash can end it early.
+class _TearOffsets(NamedTuple):
+    """Where a write begins, and where a crash can end it early; no ``ends`` if it cannot."""
+
+    start: int
+    ends: range
+
+
+def _tear_offsets(call: SystemCall) -> _TearOffsets:
+    """Return where a write can be torn.
 
     A disk overwrites whole sectors, but a file that grows can end anywhere.
     """
     if (status := call.fstat()) is None:
-        return 0, range(0)
+        return _TearOffsets(0, ends=range(0))
     start, length, whence, _ = call.write_span(status.st_size)
     if whence == "unknown":
         # The data come from another file, as in ``sendfile``, so we cannot write a part of them.
-        return start, range(0)
-    step = 1 if start >= status.st_size else SECTOR_BYTES
-    return start, range(start - start % step + step, start + length, step)
+        return _TearOffsets(start, ends=range(0))
+    unit = 1 if start >= status.st_size else SECTOR_BYTES
+    return _TearOffsets(start, ends=range(start - start % unit + unit, start + length, unit))
 
 
 def _write_prefix(call: SystemCall, rng: random.Random) -> int:

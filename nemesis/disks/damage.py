@@ -23,6 +23,7 @@ from hearsay.system_under_test.interface.node_handle import HARNESS_FILES, SHARE
 
 BLOCK_BYTES: Final = 1 << 12
 """The bytes in a block of a disk."""
+# The sizes below are guesses.
 CHUNK_BYTES: Final = 1 << 16
 """The bytes that are read at a time."""
 PROTECTED_TAIL_BYTES: Final = 1 << 14
@@ -30,8 +31,10 @@ PROTECTED_TAIL_BYTES: Final = 1 << 14
 
 Less is protected in a file that has grown little: if the run added 1,000 bytes, about the last 500.
 """
+TRUNCATED_BYTES_MAX: Final = 1 << 14
+"""A truncation cuts off at most this many bytes of data."""
 CONTEXT_BYTES: Final = 16
-"""A flipped bit is known again by this many bytes around it."""
+"""A flip also stores this many bytes before it, to tell whether the node rewrites that place."""
 LISTED_FILES_MAX: Final = 3
 
 
@@ -45,7 +48,7 @@ class DataFiles:
         last_write: Callable[[Path], int] | None = None,
     ) -> None:
         """Select the data files in ``directory`` by ``patterns``; see ``Files.last_write``."""
-        self._last_write = last_write
+        self._last_record_offset = last_write
         self._directory = directory.resolve()
         self.patterns: Final = tuple(patterns)
         self._initial_sizes: dict[Path, int] = {}
@@ -69,7 +72,7 @@ class DataFiles:
         original = _read(path, start, offset + 1)
         damaged = bytearray(original)
         damaged[-1] ^= 1 << bit
-        self.backup.patch(Overwrite(path, start, original, bytes(damaged)))
+        self.backup.overwrite(Overwrite(path, start, original, bytes(damaged)))
         where = f"byte {offset:,} of {self._describe(path)}"
         return Evidence(f"flipped bit {bit} of {where}", effect=True)
 
@@ -77,10 +80,10 @@ class DataFiles:
         """Overwrite a block that holds data with zeros."""
         if (target := self._choose_byte(rng, glob)) is None:
             return self._no_effect(glob)
-        path, offset, stop = target
+        path, offset, protected_from = target
         start = offset - offset % BLOCK_BYTES
-        original = _read(path, start, min(start + BLOCK_BYTES, stop))
-        self.backup.patch(Overwrite(path, start, original, bytes(len(original))))
+        original = _read(path, start, min(start + BLOCK_BYTES, protected_from))
+        self.backup.overwrite(Overwrite(path, start, original, bytes(len(original))))
         where = f"from byte {start:,} of {self._describe(path)}"
         return Evidence(f"zeroed {len(original):,} bytes {where}", effect=True)
 
@@ -91,7 +94,7 @@ class DataFiles:
         path = rng.choice(list(written))
         span = written[path]
         file = self._describe(path)
-        offset = rng.choice(span[-PROTECTED_TAIL_BYTES:])
+        offset = rng.choice(span[-TRUNCATED_BYTES_MAX:])
         self.backup.prepare_for_loss()
         os.truncate(path, offset)
         lost = f"{span.stop - offset:,} bytes of data"
@@ -152,7 +155,7 @@ class DataFiles:
         A ``glob`` may also name files that the node has not written.
         """
         written: dict[Path, range] = {}
-        idle: dict[Path, range] = {}
+        untouched: dict[Path, range] = {}
         for path in self.find(glob):
             initial_size = self._initial_sizes.get(path, 0)
             size = content_size(path)
@@ -162,16 +165,18 @@ class DataFiles:
                 if size > initial_size:
                     written[path] = range(initial_size, size)
                 elif size == initial_size and self._is_untouched(path):
-                    idle[path] = range(size)
+                    untouched[path] = range(size)
                 else:  # It was rewritten in place, or has shrunk.
                     written[path] = range(size)
-        return idle if glob and not written else written
+        if glob and not written:
+            return untouched  # The user has asked for these very files.
+        return written
 
     def _is_untouched(self, path: Path) -> bool:
         return path.stat().st_mtime_ns == self._initial_mtimes_ns.get(path)
 
     def _choose_byte(self, rng: random.Random, glob: str) -> tuple[Path, int, int] | None:
-        """Choose a byte other than zero; return its file, its offset, and where damage must end.
+        """Choose a byte other than zero; return its file, its offset, and where protection begins.
 
         Near the end of the data, damage would look like an unfinished write, which a node may
         rightly cut off.
@@ -179,12 +184,13 @@ class DataFiles:
         written = self._written_ranges(glob)
         for path in rng.sample(list(written), len(written)):
             span = written[path]
-            if self._last_write is None:
+            if self._last_record_offset is None:
                 # Leave out the protected tail, which is at most about half of the data.
-                span = span[: -min(PROTECTED_TAIL_BYTES, len(span) // 2 + 1)]
+                protected_bytes = min(PROTECTED_TAIL_BYTES, len(span) // 2 + 1)
+                span = span[:-protected_bytes]
             else:
                 # The system says where its last record begins; all before that may be hit.
-                span = range(min(span.stop, self._last_write(path)))
+                span = range(min(span.stop, self._last_record_offset(path)))
             if span:
                 # If only zeros follow the random offset, look again from the beginning.
                 for start in (rng.choice(span), span.start):

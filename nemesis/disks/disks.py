@@ -34,7 +34,7 @@ from dataclasses import dataclass, replace
 from functools import partial
 from pathlib import Path
 from tempfile import TemporaryDirectory
-from typing import Final, assert_never
+from typing import Final, Literal, assert_never
 
 from hearsay.base.mounts import walk
 from hearsay.base.names import NodeId
@@ -74,6 +74,7 @@ from hearsay.system_under_test.programs.processes.child import ChildProcess, Une
 from hearsay.system_under_test.programs.processes.errors import ProcessFailed
 from hearsay.system_under_test.programs.processes.tree import has_writer_in
 
+# These times are guesses.
 DAMAGED_START_TIMEOUT_S: Final = 10.0
 """A node with damaged files counts as refusing to start if it is not ready after this long."""
 UPTIME_MIN_S: Final = 1.0
@@ -158,7 +159,7 @@ class Disks(NodeHooks):
         self._ever_damaged: set[NodeId] = set()
         self._start_attempts: dict[str, _StartAttempt] = {}
         self._start_messages: dict[NodeId, str] = {}
-        """Says for each node that ``start_damaged`` is starting how that went."""
+        """Says for each node that ``start_damaged`` is starting how that went; at first ""."""
 
     # --- starts and exits ------------------------------------------------------
 
@@ -193,6 +194,9 @@ class Disks(NodeHooks):
         """Return the supplies of ``nodes``, and then the shared one; none if power never fails."""
         return [*(self._supplies[node] for node in nodes), self._shared] if self._shared else []
 
+    def _all_supplies(self) -> list[PowerSupply]:
+        return self._supplies_of(*self._supplies)
+
     def _fail_sync(self, node: str, call: SystemCall) -> None:
         for supply in self._supplies_of(node):
             supply.fail_sync(call)
@@ -201,7 +205,7 @@ class Disks(NodeHooks):
         """Note what the files hold before the first call."""
         self._baseline_s = utc_now().timestamp()
         if self._settings.durable_at_start:
-            for supply in self._supplies_of(*self._supplies):
+            for supply in self._all_supplies():
                 await asyncio.to_thread(supply.write_back)
         if self._damages_files:  # It reads preallocated logs, which may take seconds.
             for files in self._files.values():
@@ -210,7 +214,7 @@ class Disks(NodeHooks):
     async def catch_up(self) -> None:
         """Look for new data, and make the copies of synced data that were put off; call often."""
         self.has_written = self.has_written or self._has_new_data()
-        for supply in self._supplies_of(*self._supplies):
+        for supply in self._all_supplies():
             await asyncio.to_thread(supply.catch_up)
 
     async def detect_bypasses(self) -> None:
@@ -235,7 +239,7 @@ class Disks(NodeHooks):
         # A node may write its PID or its messages into its directory, and its data somewhere else.
         # But if it syncs files in there, those are its data, and the one outside is incidental.
         losses = merge_evidence(self._power_losses)
-        has_synced = any(supply.has_synced_data for supply in self._supplies_of(*self._supplies))
+        has_synced = any(supply.has_synced_data for supply in self._all_supplies())
         if losses.outside_files and not (losses.effect or has_synced):
             return (
                 f"no power loss could roll back {losses.outside_files[0]}, which lies outside the"
@@ -259,11 +263,11 @@ class Disks(NodeHooks):
             await points.disarm()
 
     def close(self) -> None:
-        for supply in self._supplies_of(*self._supplies):
+        for supply in self._all_supplies():
             supply.close()
 
     async def on_stop(self, node: NodeId) -> None:
-        self._reset_errors(node)
+        self._end_excuse_for_good(node)
         if self._shared:
             await asyncio.to_thread(self._stop_supplies, node)
 
@@ -288,10 +292,12 @@ class Disks(NodeHooks):
             await start()
         except ProcessFailed as failure:
             if is_cpu_fault(failure):
-                self._reset_errors(node)  # No disk error excuses that, so it is raised below.
-            if not self._had_error(node):
+                self._end_excuse_for_good(node)  # No disk error excuses that, so it is raised next.
+            if not self._has_excuse(node):
                 raise
-            if not self._disks[node].conditions:  # Otherwise the repair starts it again.
+            # If the disk is still faulty, its repair starts the node.  Otherwise it was repaired
+            # during this start, so try again.
+            if not self._disks[node].conditions:
                 await self.start(node, start)
 
     @asynccontextmanager
@@ -315,16 +321,17 @@ class Disks(NodeHooks):
             )
             return True
         if is_cpu_fault(death):
-            self._reset_errors(node)
+            self._end_excuse_for_good(node)
             return False
 
         # A node may serve on for a while after a disk error, and then give up and name that error
         # as the reason. But a node that a signal has ended did not decide to give up.
-        if node in self._disks and death.status >= 0:
+        exited_by_itself = death.status >= 0
+        if node in self._disks and exited_by_itself:
             self._disks[node].on_log_line(
                 LoggedLine(node=node, text=fatal_line(death.last_log_lines))
             )
-        if self._had_error(node):
+        if self._has_excuse(node):
             # While the disk is still faulty, the end of that fault restarts the node instead.
             if not self._disks[node].conditions and self._nodes.restart(node):
                 self._report(node, f"{node} {death.cause} after an injected disk error")
@@ -357,6 +364,7 @@ class Disks(NodeHooks):
             self._channel.listener.on_note(message)
 
     def _report_refusal(self, node: NodeId, message: str) -> None:
+        """Like ``_report``, but a refusal always gets a note of its own, too."""
         self._channel.listener.on_note(message, "refusal")
         if node in self._start_messages:
             self._start_messages[node] = message
@@ -368,7 +376,7 @@ class Disks(NodeHooks):
 
     async def lift_from_disk(self, node: NodeId, condition: DiskCondition) -> Evidence:
         evidence = self._disks[node].lift(condition)
-        if self._had_error(node) and not self._nodes.is_running(node):
+        if self._has_excuse(node) and not self._nodes.is_running(node):
             return merge_evidence((evidence, Evidence(f"{node} had exited")))
         return evidence
 
@@ -382,42 +390,42 @@ class Disks(NodeHooks):
         if node in self._disks and self._disks[node].has_recovered_by(sent_ns):
             self._logs.catch_up(node)  # It may have logged the error only just now.
             if self._disks[node].has_recovered_by(sent_ns):
-                self._forget_errors(node)
+                self._end_excuse(node)
 
     def skip_explained_alarms(self, node: NodeId) -> None:
         """Discard the alarms in the log of ``node`` that a fault of its disk explains."""
-        if self._had_error(node):
+        if self._has_excuse(node):
             self._alarms.skip(node, unless=reports_cpu_fault)
         elif self._is_damaged(node):
             self._alarms.skip(node, unless=partial(reports_bug, self._log_patterns))
 
     def possible_cause(self, node: NodeId) -> str:
         """Say why an injected error may have caused the present trouble of ``node``; or ""."""
-        if self._had_error(node):
+        if self._has_excuse(node):
             return f"{node} may still be shutting down after an injected disk error"
         return ""
 
-    def _had_error(self, node: NodeId) -> bool:
+    def _has_excuse(self, node: NodeId) -> bool:
         """Return whether an injected error may explain what ``node`` logs, and its exit."""
-        self._logs.catch_up(node)
-        return node in self._disks and self._disks[node].failed_at_ns is not None
+        self._logs.catch_up(node)  # A new line that names the error renews the excuse.
+        return node in self._disks and self._disks[node].excuse_renewed_ns is not None
 
     def _fails_calls(self, node: NodeId) -> bool:
         """Return whether the disk of ``node`` has a condition that fails calls, not slows them."""
         conditions = self._disks[node].conditions if node in self._disks else ()
         return not all(isinstance(condition, SlowToSync) for condition in conditions)
 
-    def _forget_errors(self, node: NodeId) -> None:
-        """Hold ``node`` responsible again for what it does from now on."""
-        if self._had_error(node):
+    def _end_excuse(self, node: NodeId) -> None:
+        """Hold ``node`` responsible again, until it next gets or logs an injected error."""
+        if self._has_excuse(node):
             self._alarms.skip(node, unless=reports_cpu_fault)
-            self._disks[node].failed_at_ns = None
+            self._disks[node].excuse_renewed_ns = None
 
-    def _reset_errors(self, node: NodeId) -> None:
+    def _end_excuse_for_good(self, node: NodeId) -> None:
         """Let no error so far explain what ``node`` does; its process has ended."""
         if node in self._disks:
-            self._forget_errors(node)
-            self._disks[node].forget_errors()
+            self._end_excuse(node)
+            self._disks[node].on_process_end()
 
     # --- power and crashes -----------------------------------------------------
 
@@ -436,10 +444,11 @@ class Disks(NodeHooks):
         if hits_shared:
             lost = await asyncio.to_thread(self._cut_shared, shared, torn)
             names = [f"{shared.directory.name}/{file}" for _, file in lost.lost_files]
+            # A shared file is listed as lost at every node that has lost power.
             files = tuple((node, name) for node in nodes for name in names)
             parts.append(replace(lost, lost_files=files))
-        others = [shared.directory] if hits_shared else []
-        parts += [await asyncio.to_thread(self._cut_node, node, torn, others) for node in nodes]
+        also_cut = [shared.directory] if hits_shared else []
+        parts += [await asyncio.to_thread(self._cut_node, node, torn, also_cut) for node in nodes]
 
         evidence = merge_evidence(parts)
         self._power_losses.append(evidence)
@@ -451,15 +460,15 @@ class Disks(NodeHooks):
             return Evidence(_CLIENT_WRITES, effect=False)
         return shared.cut(torn, self._rng, [supply.directory for supply in self._supplies.values()])
 
-    def _cut_node(self, node: NodeId, torn: Tearing, others: Collection[Path]) -> Evidence:
+    def _cut_node(self, node: NodeId, torn: Tearing, also_cut: Collection[Path]) -> Evidence:
         supply = self._supplies[node]
         # If another node has opened files in this node's directory, a rollback could discard what
         # that node has synced: this supply sees only the system calls of its own node.
-        opened = (other.opened_beside for other in self._supplies.values() if other is not supply)
+        opened = (other.opened_siblings for other in self._supplies.values() if other is not supply)
         if any(supply.directory in directories for directories in opened):
             supply.close()
             return Evidence(f"{node} {_OTHERS_WRITE}", effect=False)
-        return supply.cut(torn, self._rng, others)
+        return supply.cut(torn, self._rng, also_cut)
 
     async def crash_at(
         self, node: NodeId, moment: CrashMoment, count: int, files: str = ""
@@ -485,10 +494,10 @@ class Disks(NodeHooks):
         return await self._damage(node, how, files)
 
     async def wipe_disk(self, node: NodeId) -> Evidence:
-        return await self._damage(node, how=None, glob="")
+        return await self._damage(node, how="wipe", glob="")
 
-    async def _damage(self, node: NodeId, how: Corruption | None, glob: str) -> Evidence:
-        """Kill ``node`` and damage its files; wipe them if ``how`` is ``None``.
+    async def _damage(self, node: NodeId, how: Corruption | Literal["wipe"], glob: str) -> Evidence:
+        """Kill ``node`` and damage its files.
 
         Do nothing if the system says that it cannot do without this node's data now.
         """
@@ -498,7 +507,7 @@ class Disks(NodeHooks):
 
         with TemporaryDirectory(prefix=f"{node}.", dir=nodes[node].directory.parent) as folder:
             match how:
-                case None:
+                case "wipe":
                     damage = partial(files.wipe)
                 case "flip-bit":
                     damage = partial(files.flip_bit, self._rng, glob)
@@ -517,8 +526,8 @@ class Disks(NodeHooks):
 
         if evidence.effect:
             self._ever_damaged.add(node)
-            nodes.record_damage(node, is_wiped=how is None)
-        if how is None:  # It has nothing left to refuse, so it must start like a new node.
+            nodes.record_damage(node, is_wiped=how == "wipe")
+        if how == "wipe":  # It has nothing left to refuse, so it must start like a new node.
             self.absent.discard(node)
         return evidence
 
@@ -570,9 +579,13 @@ class Disks(NodeHooks):
                 return False
             # Some damage remains, so the node may rightly refuse again.
             refusal = await self._try_start(node)
+        self._settle_damaged_start(node, refusal)
+        return True
 
+    def _settle_damaged_start(self, node: NodeId, refusal: str | None) -> None:
+        """Let ``node`` run with its damage or, if its last try was a ``refusal``, stay down."""
         if refusal is None:
-            backup.accept_damage()
+            self._files[node].backup.accept_damage()
             self.absent.discard(node)
         else:
             message = (
@@ -580,7 +593,6 @@ class Disks(NodeHooks):
             )
             self._report_refusal(node, message)
             self.absent.add(node)
-        return True
 
     async def _try_start(self, node: NodeId) -> str | None:
         """Start ``node``. Return ``None`` if it becomes ready; otherwise kill it and return why.
@@ -620,14 +632,14 @@ class Disks(NodeHooks):
             return self._describe_refusal(node, attempt.exit)
         if problem:
             return _summarize_failure(problem, self._nodes.last_log_lines(node))
-        return problem
+        return None
 
     def _describe_refusal(self, node: NodeId, failure: ProcessFailed) -> str:
         """Say why ``node`` has refused to start; raise ``failure`` if it is no refusal."""
         if is_cpu_fault(failure):
-            self._reset_errors(node)
+            self._end_excuse_for_good(node)
             raise failure
-        if not (is_refusal(self._log_patterns, failure) or self._had_error(node)):
+        if not (is_refusal(self._log_patterns, failure) or self._has_excuse(node)):
             raise failure
         return _summarize_failure(failure.problem, failure.last_log_lines)
 

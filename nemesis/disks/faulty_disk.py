@@ -43,6 +43,7 @@ _TRAPPED_NAMES: Final = {kind: {trap.name for trap in traps} for kind, traps in 
 _FALLOC_FREE_MODES: Final = 0x02 | 0x08
 """The modes of fallocate that give room back: FALLOC_FL_PUNCH_HOLE and FALLOC_FL_COLLAPSE_RANGE."""
 _SAMPLE_BYTES: Final = 1 << 16
+"""This much of what a write replaces is read, to tell data from zeros; a guess."""
 
 
 @dataclass(slots=True)
@@ -54,8 +55,8 @@ class _ActiveCondition:
     first_call: str = ""
     free_bytes: int = 0
     """The room that the node has made on a full disk, and has not used yet."""
-    filled: set[str] = field(default_factory=set)
-    """The files that have used up the rest of their last block."""
+    had_short_write: set[str] = field(default_factory=set)
+    """The files that have had their one short write; later writes to them fail whole."""
 
 
 class FaultyDisk:
@@ -64,9 +65,9 @@ class FaultyDisk:
     Its conditions outlast restarts.
 
     Attributes:
-        failed_at_ns: When the node last got an error or logged one, by ``monotonic_ns``, or when
-            its disk was repaired after that. It may rightly die of the error until it has
-            recovered; then this is ``None``.
+        excuse_renewed_ns: When the node last got an error or logged one, by ``monotonic_ns``, or
+            when its disk was repaired after that.  It may rightly die of the error until it has
+            recovered; then it has no excuse, and this is ``None``.
     """
 
     def __init__(
@@ -77,8 +78,8 @@ class FaultyDisk:
     ) -> None:
         """Trap the calls that conditions of the same kinds as the ``planned`` ones need."""
         self.traps: Final = [trap for condition in planned for trap in _TRAPS[type(condition)]]
-        self.failed_at_ns: int | None = None
-        self._errors: set[int] = set()
+        self.excuse_renewed_ns: int | None = None
+        self._injected_errnos: set[int] = set()
         self._on_failed_sync = on_failed_sync
         self._directory = directory
         self._active: list[_ActiveCondition] = []
@@ -99,8 +100,8 @@ class FaultyDisk:
         with self._lock:
             lifted = self._active.pop(self.conditions.index(condition))
             # Only a write that is sent after this repair can show that the node has recovered.
-            if self.failed_at_ns is not None:
-                self.failed_at_ns = monotonic_ns()
+            if self.excuse_renewed_ns is not None:
+                self.excuse_renewed_ns = monotonic_ns()
         what = "syncs that were held" if isinstance(condition, SlowToSync) else "calls that failed"
         first = f", first {lifted.first_call}" if lifted.calls else ""
         return Evidence(f"{what}: {lifted.calls:,}{first}", effect=lifted.calls > 0)
@@ -108,20 +109,24 @@ class FaultyDisk:
     def on_log_line(self, line: LoggedLine) -> None:
         """Note a line of a log: the node may log an error long after it has happened."""
         if line.node == self._directory.name:
-            for error in tuple(self._errors):
+            for error in tuple(self._injected_errnos):
                 if re.search(
                     rf"(?i)\b({errno.errorcode[error]}|{os.strerror(error)})\b", line.text
                 ):
-                    self.failed_at_ns = monotonic_ns()
+                    self.excuse_renewed_ns = monotonic_ns()
 
-    def forget_errors(self) -> None:
+    def on_process_end(self) -> None:
         """Note that the process that got the errors so far has ended."""
-        self.failed_at_ns = None
-        self._errors.clear()
+        self.excuse_renewed_ns = None
+        self._injected_errnos.clear()
 
     def has_recovered_by(self, time_ns: int) -> bool:
         """Return whether accepting a write that began at ``time_ns`` shows a recovery."""
-        return self.failed_at_ns is not None and self.failed_at_ns < time_ns and not self._active
+        return (
+            self.excuse_renewed_ns is not None
+            and self.excuse_renewed_ns < time_ns
+            and not self._active
+        )
 
     def handle(self, call: SystemCall) -> Decision:
         if not self._active:
@@ -137,7 +142,7 @@ class FaultyDisk:
 
             # The first condition that fails the call decides. Otherwise, all delays add up.
             for active in matching:
-                if error := _injected_errno(active, call):
+                if error := _apply_condition(active, call):
                     return self._fail(active, call, name, error)
             latency_ns = 0
             for active in matching:
@@ -150,8 +155,8 @@ class FaultyDisk:
         self, active: _ActiveCondition, call: SystemCall, name: str, error: int
     ) -> SyscallResult:
         """Let ``call`` on the file ``name`` fail with ``error``, or write only part of its data."""
-        self.failed_at_ns = monotonic_ns()
-        self._errors.add(error)
+        self.excuse_renewed_ns = monotonic_ns()
+        self._injected_errnos.add(error)
         if isinstance(active.condition, FailingSync) and self._on_failed_sync:
             self._on_failed_sync(call)
         _record_hit(active, f"{call.name} of {name} ({errno.errorcode[error]})")
@@ -170,9 +175,9 @@ class FaultyDisk:
 
     def _write_part(self, active: _ActiveCondition, call: SystemCall, name: str) -> int:
         """Write half of the first write to a file that does not fit; return the number of bytes."""
-        if call.name not in WRITES or call.is_aio or name in active.filled:
+        if call.name not in WRITES or call.is_aio or name in active.had_short_write:
             return 0
-        active.filled.add(name)
+        active.had_short_write.add(name)
         # ``Disks`` passes ``on_failed_sync`` only if the run also plans a power loss.
         return write_half(call, may_lose_power=self._on_failed_sync is not None)
 
@@ -182,8 +187,8 @@ def _record_hit(active: _ActiveCondition, call: str) -> None:
     active.first_call = active.first_call or call
 
 
-def _injected_errno(active: _ActiveCondition, call: SystemCall) -> int:
-    """Return the errno with which a condition makes ``call`` fail, or 0; count the free bytes."""
+def _apply_condition(active: _ActiveCondition, call: SystemCall) -> int:
+    """Charge ``call`` to the free space; return the errno with which it fails, or 0 for none."""
     match active.condition:
         case Full(reclaims=reclaims) if call.name in _DELETIONS:
             if reclaims:
@@ -216,10 +221,10 @@ def _freed_bytes(call: SystemCall) -> int:
 
 
 def _needed_bytes(call: SystemCall) -> int:
-    """Return by how much a call makes its file longer, or fills a part of it that has only zeros.
+    """Return how much free space ``call`` needs.
 
-    So preallocation reserves nothing, as on Btrfs and ZFS. Otherwise a node with a preallocated log
-    would hardly ever notice.
+    Overwriting data needs none, but writing over zeros does, as on Btrfs and ZFS.  Otherwise a node
+    with a preallocated log would hardly ever notice a full disk.
     """
     try:
         file = call.open()
@@ -239,7 +244,8 @@ def _needed_bytes(call: SystemCall) -> int:
             start, length, *_ = call.write_span(size)
         if start < 0 or length <= 0:
             return 0
-        overwrites = any(os.pread(file, min(length, _SAMPLE_BYTES), start))
-        return max(0, start + length - size) if overwrites else length
+        old_bytes = os.pread(file, min(length, _SAMPLE_BYTES), start)
+        overwrites_data = any(old_bytes)  # Some byte is not zero.
+        return max(0, start + length - size) if overwrites_data else length
     finally:
         os.close(file)

@@ -19,6 +19,7 @@ import threading
 from collections.abc import Sequence
 from typing import Final, NamedTuple
 
+# These times are guesses.
 RARE_WAIT_S: Final = 0.8
 """How long a crash waits for a rare step; about seven crashes still fit into 20 s."""
 ROUTINE_WAIT_S: Final = 1.0

@@ -35,9 +35,9 @@ PAGE_BYTES: Final = 4096
 BYTES_PER_S: Final = 50e6
 """How much of one file is compared with its copy, in the long run; this takes 2 % of a core."""
 BURST_S: Final = 2.0
-"""For how many seconds unused allowance is saved up."""
+"""For how many seconds unused allowance is saved up; a guess."""
 _COST_MIN_BYTES: Final = 1 << 18
-"""What the system calls of one update are worth, however small the file is."""
+"""What the system calls of one update are worth, however small the file is; a guess."""
 _END: Final = sys.maxsize
 _FS_IOC_GETFLAGS, _FS_SYNC_FL = 0x80086601, 8
 
@@ -69,15 +69,15 @@ class DurableCopy:
             raise
         self.is_stale = False
         self._intact_until: int | None = None
-        """If the file was resized since its last sync: the offset from which on it was cut."""
+        """The lowest cut since the last sync; ``_END`` if it only grew, ``None`` if not resized."""
         self._may_skip = True
         """Whether a failed sync makes later ones skip its pages (rule 2)."""
         self._next_update_s = -math.inf
         """The time from which the budget allows the next update."""
         self._in_flight: dict[SystemCall, range] = {}
         """The durable writes that the kernel may still be busy with."""
-        self._queued: list[range] = []
-        """The durable writes whose end cannot be seen."""
+        self._async_writes: list[range] = []
+        """Durable writes through io_submit.  We never see them return, so they count as done."""
         self._skipped_pages: dict[int, bytes] = {}
         """The content of each page that syncs skip, by its offset."""
 
@@ -92,16 +92,18 @@ class DurableCopy:
             self._skipped_pages = {
                 at: page for at, page in self._skipped_pages.items() if _read_page(fd, at) == page
             }
+            # ``mirror`` copies everything, so save what the copy has there, and put it back.
             on_disk = {at: _read_page(self._copy_fd, at) for at in self._skipped_pages}
             cost_bytes = max(_COST_MIN_BYTES, inodes.mirror(fd, self._copy_fd))
         size = os.fstat(self._copy_fd).st_size
         for at, page in on_disk.items():
             inodes.write_at(self._copy_fd, page[: max(0, size - at)], at)
 
-        self._next_update_s = max(self._next_update_s, now_s - BURST_S) + cost_bytes / BYTES_PER_S
+        unspent_since_s = max(self._next_update_s, now_s - BURST_S)
+        self._next_update_s = unspent_since_s + cost_bytes / BYTES_PER_S
         self.is_stale, self._intact_until = False, None
 
-    def fail_sync(self) -> None:
+    def on_failed_sync(self) -> None:
         """Let later syncs skip the pages that are unsynced now."""
         self.copy_completed_writes()
         if self._may_skip and not self.is_stale:  # A stale copy cannot tell which are unsynced.
@@ -116,12 +118,12 @@ class DurableCopy:
             at, _ = self._skipped_pages.popitem()
             self._copy_range(range(at, at + PAGE_BYTES))
 
-    def resize(self, intact_until: int = _END) -> None:
-        """Note that the node is about to change the size, and all from ``intact_until`` on."""
+    def before_resize(self, intact_until: int = _END) -> None:
+        """Note that the file will grow, or be cut or get a hole at the offset ``intact_until``."""
         if self._intact_until is None or intact_until < self._intact_until:
             self._intact_until = intact_until
 
-    def write(self, call: SystemCall, span: WriteSpan) -> None:
+    def before_write(self, call: SystemCall, span: WriteSpan) -> None:
         """Note a write that is about to be made."""
         self.copy_completed_writes(call.tid)
         if span.is_durable and self._intact_until is not None:
@@ -136,7 +138,8 @@ class DurableCopy:
         if span.whence == "unknown":
             covered = range(_END)
         elif span.whence == "end" or (span.whence == "position" and self._in_flight):
-            covered = range(span.start, _END)  # Another write may get in first, and shift it.
+            # Concurrent writes may shift each other, so each may touch anything after its start.
+            covered = range(span.start, _END)
             self._in_flight = {
                 other: range(extent.start, _END) for other, extent in self._in_flight.items()
             }
@@ -145,7 +148,7 @@ class DurableCopy:
             if covered.start - PAGE_BYTES < at < covered.stop:  # The page is written again.
                 del self._skipped_pages[at]
         if span.is_durable and call.is_aio:
-            self._queued.append(covered)
+            self._async_writes.append(covered)
         elif span.is_durable:
             self._in_flight[call] = covered
 
@@ -161,7 +164,7 @@ class DurableCopy:
     def roll_back(self, path: Path, torn: Tearing, rng: random.Random) -> Loss | None:
         """Leave at ``path`` what a power loss leaves; return ``None`` if all had been synced."""
         with inodes.force_open(path) as fd:
-            for covered in (*self._in_flight.values(), *self._queued):
+            for covered in (*self._in_flight.values(), *self._async_writes):
                 self._copy_range(covered)
             if _is_always_synced(fd):
                 return None
@@ -194,8 +197,9 @@ class DurableCopy:
 
     def _copy_range(self, covered: range) -> None:
         start = covered.start - covered.start % SECTOR_BYTES
+        sector_end = covered.stop + -covered.stop % SECTOR_BYTES  # Rounded up.
         with self._open() as fd:
-            stop = min(covered.stop + -covered.stop % SECTOR_BYTES, os.fstat(fd).st_size)
+            stop = min(sector_end, os.fstat(fd).st_size)
             for at in range(start, stop, inodes.CHUNK_BYTES):
                 inodes.write_at(
                     self._copy_fd, os.pread(fd, min(inodes.CHUNK_BYTES, stop - at), at), at

@@ -10,7 +10,7 @@ from __future__ import annotations
 
 import os
 import stat
-from collections.abc import Callable, Iterable, Iterator, Mapping
+from collections.abc import Callable, Collection, Iterator, Mapping
 from contextlib import suppress
 from pathlib import Path
 from typing import TypeAlias
@@ -43,23 +43,23 @@ class DurableEntries:
         return inode in self._pins
 
     def on_stop(self) -> None:
-        self._listings_at_stop = self._list(self._directories(self._root))
+        self._listings_at_stop = self._stable_listings(self._pin_directories(self._root))
 
     def on_start(self) -> None:
         """Count the directories as synced that somebody else has changed since ``on_stop``."""
-        listings = self._list(self._directories(self._root))
+        listings = self._stable_listings(self._pin_directories(self._root))
         for directory, names in listings.items():
             if self._listings_at_stop.get(directory) != names:
                 self.sync(directory)
 
     def sync(self, directory: Inode) -> None:
         if directory not in self._pins:
-            self._directories(self._root)  # It may be new.
+            self._pin_directories(self._root)  # It may be new.
         if directory in self._pins:
-            self._durable |= self._list(self._sync_groups.get(directory, [directory]))
+            self._durable |= self._stable_listings(self._sync_groups.get(directory, [directory]))
 
     def sync_all(self) -> None:
-        self._durable |= self._list(self._directories(self._root))
+        self._durable |= self._stable_listings(self._pin_directories(self._root))
 
     def move(self, old: Path, new: Path) -> None:
         """Note a rename that is about to happen."""
@@ -71,8 +71,10 @@ class DurableEntries:
                 ends = [self._pin(path.parent) for path in (old, new)]
                 group = frozenset(ends).union(*(self._sync_groups.get(end, ()) for end in ends))
                 self._sync_groups |= dict.fromkeys(group, group)
-            elif stat.S_ISDIR(old.lstat().st_mode):  # Its syncs out there were not followed.
-                self._durable |= self._list(self._directories(old))
+            elif stat.S_ISDIR(old.lstat().st_mode):
+                # A directory comes in from outside, where we did not watch its syncs.  So all its
+                # entries count as synced.
+                self._durable |= self._stable_listings(self._pin_directories(old))
 
     def forget_deleted(self) -> None:
         """Let go of the files that have no name, and would get none back."""
@@ -83,23 +85,27 @@ class DurableEntries:
                 self._durable.pop(inode, None)
 
     def roll_back(
-        self, is_data_file: Callable[[Path], bool]
+        self, may_hold_data: Callable[[Path], bool]
     ) -> tuple[list[Path], dict[Inode, Inode]]:
-        """Undo all creations, renames and deletions that were not synced; remove only chosen files.
+        """Undo all creations, renames and deletions that were not synced.
+
+        A new file is removed only if ``may_hold_data`` accepts it.
 
         Returns:
-            The paths that changed; and for each file that was recreated, the one that it replaces.
+            The paths that changed; and for the new inode of each recreated file, its old inode.
         """
-        wanted = dict(self._walk_durable(self._root, self._pin(self._root), ()))
+        durable_inodes = dict(self._walk_durable(self._root, self._pin(self._root), ()))
         undone = set()
-        present = {}
-        originals = {}
+        path_by_inode = {}
+        old_inode_by_new = {}
 
         # First remove the entries that were not synced, children before their parents.
         for path, status in reversed(walk(self._root).items()):
             is_file = not stat.S_ISDIR(status.st_mode)
-            if self._survives(status, wanted.get(path)) or (is_file and not is_data_file(path)):
-                present[inode_of(status)] = path
+            if self._survives(status, durable_inodes.get(path)) or (
+                is_file and not may_hold_data(path)
+            ):
+                path_by_inode[inode_of(status)] = path
             elif is_file:
                 path.unlink()
                 undone.add(path)
@@ -109,15 +115,15 @@ class DurableEntries:
 
         # Then bring back those whose deletion or renaming was not synced.
         mounted = mount_points_under(self._root)
-        for path, inode in wanted.items():
+        for path, inode in durable_inodes.items():
             # A path behind a link or a mount may be somebody else's.
             is_foreign = path.parent.resolve() != path.parent or mounted & set(path.parents)
             if not os.path.lexists(path) and path.parent.is_dir() and not is_foreign:
-                self._recreate(self._pins[inode], path, present.get(inode))
-                present[inode] = path
-                originals[inode_of(path.lstat())] = inode
+                self._recreate(self._pins[inode], path, path_by_inode.get(inode))
+                path_by_inode[inode] = path
+                old_inode_by_new[inode_of(path.lstat())] = inode
                 undone.add(path)
-        return sorted(undone), originals
+        return sorted(undone), old_inode_by_new
 
     def close(self) -> None:
         """Forget everything; the next ``on_start`` counts all entries as synced."""
@@ -132,7 +138,7 @@ class DurableEntries:
             os.close(descriptor)
         return inode
 
-    def _directories(self, top: Path) -> list[Inode]:
+    def _pin_directories(self, top: Path) -> list[Inode]:
         found = []
         below = (path for path, status in walk(top).items() if stat.S_ISDIR(status.st_mode))
         for directory in (top, *below):
@@ -140,7 +146,7 @@ class DurableEntries:
                 found.append(self._pin(directory))
         return found
 
-    def _list(self, directories: Iterable[Inode]) -> _Listings:
+    def _stable_listings(self, directories: Collection[Inode]) -> _Listings:
         """List them until nothing changes: a rename that is under way can hide both its names."""
         before: _Listings | None = None
         while True:
@@ -172,8 +178,9 @@ class DurableEntries:
         """Return whether an entry stays, given the inode that its name had at the last sync."""
         if stat.S_ISDIR(status.st_mode):
             return wanted is not None and stat.S_ISDIR(os.fstat(self._pins[wanted]).st_mode)
-        is_followed = stat.S_ISREG(status.st_mode) or stat.S_ISLNK(status.st_mode)
-        return inode_of(status) == wanted or not is_followed
+        # Sockets and pipes are never rolled back.
+        is_tracked = stat.S_ISREG(status.st_mode) or stat.S_ISLNK(status.st_mode)
+        return inode_of(status) == wanted or not is_tracked
 
     @staticmethod
     def _recreate(pin: int, path: Path, other_name: Path | None) -> None:

@@ -18,6 +18,7 @@ Inode: TypeAlias = tuple[int, int]
 """A file's device and inode numbers."""
 
 CHUNK_BYTES: Final = 1 << 20
+"""This much of a file is read at a time; a guess."""
 _FD_SETSIZE: Final = 1024
 
 
@@ -98,11 +99,12 @@ def chunks(one: int, other: int, size: int) -> Iterator[tuple[int, bytes, bytes]
         for offset in range(start, end, CHUNK_BYTES):
             length = min(CHUNK_BYTES, end - offset)
             first, second = (os.pread(fd, length, offset) for fd in (one, other))
-            # Reading may continue a readahead that the node began, up to the end of the file.
-            # Preallocated space would then count as data, so its zeros are evicted from the cache.
-            # The range at offset 0 is exempt: its zeros may really be on the disk, and are costly
-            # to read again.
-            if start and first == bytes(length):
+            # Suppose that a log is preallocated to 64 MB.  SEEK_DATA skips that space unless it is
+            # in the page cache, where our reads may put it by continuing the node's readahead.
+            # Each later comparison would then cover all 64 MB, so we evict chunks of zeros.  Those
+            # in the first range stay: they may really be on the disk, and are costly to read again.
+            is_first_range = start == 0
+            if not is_first_range and first == bytes(length):
                 os.posix_fadvise(one, offset, length, os.POSIX_FADV_DONTNEED)
             yield offset, first.ljust(length, b"\0"), second.ljust(length, b"\0")
 
@@ -119,11 +121,12 @@ def _extents(one: int, other: int, size: int) -> Iterator[tuple[int, int]]:
     end = 0
     while end < size:
         start, end = min(_next_extent(fd, end, size) for fd in (one, other))
-        end += -end % SECTOR_BYTES  # One of the files may end within a sector.
+        end += -end % SECTOR_BYTES  # Round up: one of the files may end within a sector.
         yield start, min(end, size)
 
 
 def _next_extent(fd: int, offset: int, size: int) -> tuple[int, int]:
+    """Return the next range with data from ``offset`` on; an empty one at ``size`` if none."""
     try:
         start = os.lseek(fd, offset, os.SEEK_DATA)
         return start, os.lseek(fd, start, os.SEEK_HOLE)

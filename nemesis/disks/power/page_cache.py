@@ -57,7 +57,7 @@ class PageCache:
     def __init__(
         self,
         directory: Path,
-        is_data_file: Callable[[Path], bool],
+        may_hold_data: Callable[[Path], bool],
         clock: Callable[[], float],
         *,
         loses_entries: bool,
@@ -66,12 +66,12 @@ class PageCache:
 
         Args:
             directory: Absolute and resolved. The copies are kept in its parent.
-            is_data_file: Returns whether a file may hold data, wherever it lies.
+            may_hold_data: Returns whether a file may hold data, wherever it lies.
             clock: Returns seconds.
             loses_entries: Whether creations, renames and deletions need a sync of their directory.
         """
         self._directory = directory
-        self._is_data_file = is_data_file
+        self._may_hold_data = may_hold_data
         self._clock = clock
         self._entries = DurableEntries(directory) if loses_entries else None
         self._copies: dict[Inode, DurableCopy] = {}
@@ -81,11 +81,11 @@ class PageCache:
         """The files that the node is about to create; they have no inode to watch yet."""
         self._outside: set[Path] = set()
         """The files out of reach that the node has opened for writing."""
-        self._data_files: set[Path] = set()
+        self._written_data: set[Path] = set()
         """The data (rule 4) of all incarnations since the last power loss."""
         self._serving_since_s = 0.0
         self._is_running = False
-        self._stamps_at_stop: Mapping[Inode, object] = {}
+        self._stamps_at_stop: Mapping[Inode, tuple[int, int]] = {}
         """While the node is down: the size and time of each file, to see if it is changed."""
 
     @property
@@ -122,8 +122,8 @@ class PageCache:
         self._is_running = False
 
         for path in (*walk(self._directory), *self._outside):
-            if self._is_written(path) and self._is_data_file(path):
-                self._data_files.add(path)
+            if self._was_written_serving(path) and self._may_hold_data(path):
+                self._written_data.add(path)
         if self._entries is not None:
             self._entries.on_stop()
 
@@ -177,14 +177,13 @@ class PageCache:
                     with self._drop_copy_on_error(inode):
                         copy.update(self._clock())
 
-    def sync_directory(self, directory: Inode | None) -> None:
-        """Count the entries of one directory as synced, or with ``None`` those of all."""
-        if self._entries is None:
-            return
-        if directory is None:
-            self._entries.sync_all()
-        else:
+    def sync_directory(self, directory: Inode) -> None:
+        if self._entries is not None:
             self._entries.sync(directory)
+
+    def sync_all_directories(self) -> None:
+        if self._entries is not None:
+            self._entries.sync_all()
 
     def is_stale(self, inode: Inode) -> bool:
         return inode in self._copies and self._copies[inode].is_stale
@@ -204,25 +203,26 @@ class PageCache:
                 self._copies.pop(inode).close()
 
     def discard_unsynced(
-        self, torn: Tearing, rng: random.Random, others: Collection[Path] = ()
+        self, torn: Tearing, rng: random.Random, also_cut: Collection[Path] = ()
     ) -> Evidence:
         """Discard what the dead node had not synced. All that remains is durable.
 
-        Its data in the directories ``others`` are left to the caches of those.
+        ``also_cut`` are directories that lose power at the same time, such as the shared one.  What
+        the node wrote there is not reported as out of reach.
         """
         self.on_stop()
         undone: Sequence[Path] = ()
         originals: Mapping[Inode, Inode] = {}
         if self._entries is not None:
-            undone, originals = self._entries.roll_back(self._is_data_file)
+            undone, originals = self._entries.roll_back(self._may_hold_data)
 
         losses: dict[Path, Loss | None] = {}
         skipped = defaultdict(list)  # The files that keep their unsynced data, by the reason.
-        for path, found, has_name_outside in self._files():
+        for path, present_inode, has_name_outside in self._files():
             # A file that was just brought back has a new inode, but its copy is under the old one.
-            inode = originals.get(found, found)
+            inode = originals.get(present_inode, present_inode)
             if inode not in self._copies:
-                if path in self._data_files:
+                if path in self._written_data:
                     skipped[self._copy_errors.get(inode, _UNSEEN)].append(path)
             elif has_name_outside:
                 skipped[_LINKED_OUTSIDE].append(path)
@@ -230,25 +230,25 @@ class PageCache:
                 skipped[_STALE].append(path)
             else:
                 losses[path] = self._copies[inode].roll_back(path, torn, rng)
-        for reason, path in self._out_of_reach(others):
+        for reason, path in self._out_of_reach(also_cut):
             skipped[reason].append(path)
 
         evidence = self._evidence(losses, undone, skipped)
         self.close()
         return evidence
 
-    def _out_of_reach(self, others: Collection[Path]) -> Iterator[tuple[str, Path]]:
+    def _out_of_reach(self, also_cut: Collection[Path]) -> Iterator[tuple[str, Path]]:
         """Yield (reason, file) for what the node has written where no rollback was even tried."""
         shared = self._directory.with_name(SHARED_DIRECTORY)
-        for path in sorted(self._data_files & self._outside):
-            is_covered = self._is_in_directory(path) or any(map(path.is_relative_to, others))
+        for path in sorted(self._written_data & self._outside):
+            is_covered = self._is_in_directory(path) or any(map(path.is_relative_to, also_cut))
             if path.exists() and not is_covered:
                 is_shared = path.is_relative_to(shared) and shared != self._directory
                 yield _STILL_POWERED if is_shared else _OUTSIDE, path
 
-        if not self._data_files:  # Perhaps the globs miss the files that hold the data.
-            for path in sorted(filter(self._is_written, walk(self._directory))):
-                if path.name != LOG_FILE and not self._is_data_file(path):
+        if not self._written_data:  # Perhaps the globs miss the files that hold the data.
+            for path in sorted(filter(self._was_written_serving, walk(self._directory))):
+                if path.name != LOG_FILE and not self._may_hold_data(path):
                     yield _NOT_NAMED, path
 
     def close(self) -> None:
@@ -256,7 +256,7 @@ class PageCache:
         while self._copies:
             self._copies.popitem()[1].close()
         self._is_running = False
-        self._stamps_at_stop, self._data_files, self._outside = {}, set(), set()
+        self._stamps_at_stop, self._written_data, self._outside = {}, set(), set()
         if self._entries is not None:
             self._entries.close()
 
@@ -265,7 +265,7 @@ class PageCache:
             return False
         return not any(map(path.is_relative_to, mount_points_under(self._directory)))
 
-    def _is_written(self, path: Path) -> bool:
+    def _was_written_serving(self, path: Path) -> bool:
         if (status := try_lstat(path)) is None or not stat.S_ISREG(status.st_mode):
             return False
         return status.st_size > 0 and status.st_mtime > self._serving_since_s
@@ -299,7 +299,7 @@ class PageCache:
             if inode in self._copies:
                 self._copies.pop(inode).close()
 
-    def _stamp(self, inode: Inode) -> object:
+    def _stamp(self, inode: Inode) -> tuple[int, int]:
         status = self._status(inode)
         return status.st_size, status.st_mtime_ns
 
@@ -308,14 +308,14 @@ class PageCache:
         return os.fstat(self._copies[inode].pin_fd)
 
     def _files(self) -> Iterator[tuple[Path, Inode, bool]]:
-        """Yield each data file once, with its inode, and whether it has a name elsewhere, too."""
+        """Yield (path, inode, has a name outside) once for each file that may hold data."""
         found = walk(self._directory)
         names = defaultdict(list)
         for path in sorted(found):
             if stat.S_ISREG(found[path].st_mode):
                 names[inode_of(found[path])].append(path)
         for inode, paths in names.items():
-            if chosen := list(filter(self._is_data_file, paths)):
+            if chosen := list(filter(self._may_hold_data, paths)):
                 yield chosen[0], inode, found[chosen[0]].st_nlink > len(paths)
 
     def _evidence(
@@ -326,16 +326,16 @@ class PageCache:
     ) -> Evidence:
         """Describe the loss.  ``losses`` has ``None`` for a file that was wholly synced."""
         lost = {path: loss for path, loss in losses.items() if loss is not None}
-        hit = [path for path in lost if lost[path].lost_sectors]
-        hit.sort(key=lambda path: lost[path].lost_sectors, reverse=True)
+        damaged = [path for path in lost if lost[path].lost_sectors]
+        damaged.sort(key=lambda path: lost[path].lost_sectors, reverse=True)
         resized = [path for path in lost if not lost[path].lost_sectors]
 
         parts = []
-        if hit:
+        if damaged:
             count = sum(loss.lost_sectors for loss in lost.values())
             unsynced = sum(loss.unsynced_sectors for loss in lost.values())
             parts.append(
-                f"lost {count:,} of {unsynced:,} unsynced sectors of {self._format_paths(hit)}"
+                f"lost {count:,} of {unsynced:,} unsynced sectors of {self._format_paths(damaged)}"
             )
         if resized:
             parts.append(f"lost the new size of {self._format_paths(resized)}")
@@ -343,16 +343,17 @@ class PageCache:
             parts.append(f"lost the changes to the names {self._format_paths(undone)}")
 
         # The fault has taken effect if it reached some data, and missed none (rule 4).
-        reached = self._data_files & {*losses, *undone}
-        missed = self._data_files.intersection(chain.from_iterable(skipped.values()))
+        covered_data = self._written_data & {*losses, *undone}
+        missed = self._written_data.intersection(chain.from_iterable(skipped.values()))
         if not parts:
             reason = (
                 "all was synced"
-                if reached
+                if covered_data
                 else "it had no unsynced data in any file that this fault covers"
             )
             parts.append(f"lost nothing, because {reason}")
-        elif not reached:
+        elif not covered_data:
+            # It lost only files from its start, such as a lock file, which prove nothing.
             parts.append("had written no data since its start")
         parts += [
             f"kept {self._format_paths(paths)} ({reason})" for reason, paths in skipped.items()
@@ -360,10 +361,10 @@ class PageCache:
 
         advice = OUTSIDE_ADVICE if _OUTSIDE in skipped else ""
         node = self._directory.name
-        lost_paths = dict.fromkeys([*hit, *resized, *undone])
+        lost_paths = dict.fromkeys([*damaged, *resized, *undone])
         return Evidence(
             f"{node} {', and '.join(parts)}{advice}",
-            effect=bool(reached) and not missed,
+            effect=bool(covered_data) and not missed,
             lost_files=tuple((node, self._relative_name(path)) for path in lost_paths),
             outside_files=tuple(map(self._relative_name, skipped.get(_OUTSIDE, ()))),
         )

@@ -49,7 +49,7 @@ from hearsay.system_under_test.programs.processes import tree
 from hearsay.system_under_test.programs.processes.errors import ProcessControlError
 
 _SYNC_STALL_S: Final = 0.1
-"""For how long the nodes live on while no sync returns, as if the disk went first.
+"""For how long the nodes live on while no sync returns, as if the disk went first; a guess.
 
 A sync takes so little time that a kill alone would seldom find anything unsynced, and would hardly
 ever catch a program that answers before its sync is through.
@@ -70,7 +70,11 @@ _CACHE_BYPASS_TRAPS: Final = (
     Trap("fcntl").if_argument_has(1, fcntl.F_SETFL).if_argument_has(2, os.O_DIRECT),
     Trap("fadvise64").if_argument_has(3, os.POSIX_FADV_DONTNEED),
 )
-"""After these calls a node may write pages again unseen, or take what it reads for the disk's."""
+"""After a failed sync we skip its pages until they are written again, but not after these calls.
+
+They would let a node write those pages unseen (mmap), or expect to read what the disk holds
+(O_DIRECT, fadvise).
+"""
 _FALLOC_FL_KEEP_SIZE: Final = 1
 """The only mode of ``fallocate`` that changes no data."""
 _SCRATCH: Final = re.compile(r"^/(proc/|sys/|dev/shm/sem\.)|/hsperfdata_|/__pycache__/|\.pyc$")
@@ -84,7 +88,9 @@ async def stall_all_syncs(supplies: Sequence[PowerSupply]) -> None:
     """Stop the syncs of several nodes at once; return when it is time to kill those nodes."""
     are_stale = [supply.stall_syncs() for supply in supplies]
     if any(are_stale):
-        await pause(_SYNC_STALL_S)  # A copy is most exact if it is made at a sync.
+        # Leave time for one more sync of each stale file (see ``_must_wait``), which makes its
+        # copy exact.  Then copy the rest ourselves.
+        await pause(_SYNC_STALL_S)
         for supply in supplies:
             await asyncio.to_thread(supply.catch_up)
     await pause(_SYNC_STALL_S)
@@ -94,7 +100,8 @@ class PowerSupply:
     """The power of one node across restarts: a ``Handler``.  Any thread may call its methods.
 
     Attributes:
-        opened_beside: The entries beside ``directory`` in which it has opened files for writing.
+        opened_siblings: The directories next to its own, such as another node's, in which it has
+            opened files for writing.
         has_synced_data: Whether it has synced a file in ``directory`` while it served.
     """
 
@@ -113,13 +120,13 @@ class PowerSupply:
         """
         self.traps: Final = (*_TRAPS, *(_CACHE_BYPASS_TRAPS if syncs_fail else ()))
         self.directory: Final = directory.resolve()
-        self.opened_beside: Final[set[Path]] = set()
+        self.opened_siblings: Final[set[Path]] = set()
         self.has_synced_data = False
         self._is_serving = False
         self._patterns = tuple(files.durable)
         self._cache = PageCache(
             self.directory,
-            self._is_data_file,
+            self._may_hold_data,
             monotonic_seconds,
             loses_entries=files.syncs_directories,
         )
@@ -130,7 +137,7 @@ class PowerSupply:
         """The other descriptors of a file whose sync has failed, as (process, number)."""
         self._tracks_writes = False
         """Whether all writes are examined. They matter once one may be durable, or a sync fails."""
-        self._is_failing = False
+        self._is_losing_power = False
         """True from ``stall_syncs`` until the next start: the power is about to fail."""
         self._was_denied_access = False
         self._has_refused_io_uring = False
@@ -138,7 +145,7 @@ class PowerSupply:
     def on_start(self) -> None:
         """Call this just before the node starts."""
         with self._lock:
-            self._is_failing = self._is_serving = False
+            self._is_losing_power = self._is_serving = False
             self._cache.on_start(utc_now())
 
     def on_serving(self) -> None:
@@ -162,16 +169,16 @@ class PowerSupply:
     def catch_up(self) -> None:
         """Make the copies that were put off; call this often."""
         with self._lock:
-            self._cache.catch_up(force=self._is_failing)
+            self._cache.catch_up(force=self._is_losing_power)
 
     def stall_syncs(self) -> bool:
         """Let no sync return until the node's next start; return whether a copy is behind."""
         with self._lock:
-            self._is_failing = True
+            self._is_losing_power = True
             return any(map(self._cache.is_stale, self._cache.watched))
 
-    def cut(self, torn: Tearing, rng: random.Random, others: Collection[Path] = ()) -> Evidence:
-        """Discard what the dead node had not synced; the directories ``others`` lose power, too.
+    def cut(self, torn: Tearing, rng: random.Random, also_cut: Collection[Path] = ()) -> Evidence:
+        """Discard what the dead node had not synced; the directories ``also_cut`` lose power too.
 
         Raises:
             ProcessControlError: The machine has kept us from seeing that.
@@ -182,7 +189,7 @@ class PowerSupply:
                     f"cannot cut the power of {self.directory.name}: one of its processes does not"
                     f" let Hearsay see which files it syncs; {ACCESS_REMEDY}"
                 )
-            return self._cache.discard_unsynced(torn, rng, others)
+            return self._cache.discard_unsynced(torn, rng, also_cut)
 
     def close(self) -> None:
         with self._lock:
@@ -197,7 +204,7 @@ class PowerSupply:
             self._unnotified_fds |= writers - {(call.pid(), call.descriptor)}
             self._tracks_writes = True
             self._cache.find_created()
-            self._cache.change(inode_of(status), DurableCopy.fail_sync)
+            self._cache.change(inode_of(status), DurableCopy.on_failed_sync)
 
     def handle(self, call: SystemCall) -> Decision:
         if call.name == "io_uring_setup":
@@ -212,13 +219,14 @@ class PowerSupply:
             self._cache.find_created()
             try:
                 requests = list(call.requests())
-                if self._is_failing and any(map(self._must_wait, requests)):
+                if self._is_losing_power and any(map(self._must_wait, requests)):
                     return Hold(math.inf)
                 for request in requests:
                     self._record(request)
             except PermissionError:
                 # A caller that was killed meanwhile has no memory, and forbids looking, too.
-                if "VmSize" in call.read_proc("status"):
+                is_alive = "VmSize" in call.read_proc("status")
+                if is_alive:
                     self._was_denied_access = True
         return None
 
@@ -265,7 +273,7 @@ class PowerSupply:
                 parent = self.directory.parent
                 if path.is_relative_to(parent):
                     # For example, a write to "nodes/n1/data/log" adds "nodes/n1".
-                    self.opened_beside.add(parent.joinpath(*path.relative_to(parent).parts[:1]))
+                    self.opened_siblings.add(parent.joinpath(*path.relative_to(parent).parts[:1]))
             if flags & os.O_TRUNC and (status := try_lstat(path)) is not None:
                 self._record_change(call, status)
             if flags & os.O_DIRECT and (status := try_lstat(path)) is not None:
@@ -282,9 +290,9 @@ class PowerSupply:
                 cache.change(inode, DurableCopy.stop_skipping_pages)
 
         self._note_synced(synced)
-        cache.sync(synced, force=self._is_failing or self._syncs_fail)
+        cache.sync(synced, force=self._is_losing_power or self._syncs_fail)
         if self._syncs_file_system(call):
-            cache.sync_directory(None)
+            cache.sync_all_directories()
         elif (status := call.fstat()) is not None and stat.S_ISDIR(status.st_mode):
             cache.sync_directory(inode_of(status))
 
@@ -292,31 +300,28 @@ class PowerSupply:
         if not stat.S_ISREG(status.st_mode):
             return
 
-        _, second, third, *_ = call.arguments
         update: Callable[[DurableCopy], None]
-        match call.name:
-            case name if name in WRITES:
+        match call.name, call.arguments:
+            case name, _ if name in WRITES:
                 self._tracks_writes = True
                 span = call.write_span(status.st_size)
                 if span.is_durable:
                     self._note_synced([inode_of(status)])
-                update = partial(DurableCopy.write, call=call, span=span)
-            # These are the ``_CACHE_BYPASS_TRAPS``.
-            case "mmap" | "fcntl" | "fadvise64":
+                update = partial(DurableCopy.before_write, call=call, span=span)
+            case "fcntl", (_, command, *_) if command != fcntl.F_SETFL:
+                return  # The filter tests only bits of the command, so others get here, too.
+            case "mmap" | "fcntl" | "fadvise64", _:  # These are the ``_CACHE_BYPASS_TRAPS``.
                 update = DurableCopy.stop_skipping_pages
-            case "fallocate" if second & ~_FALLOC_FL_KEEP_SIZE:  # fallocate(fd, mode, offset, ...)
-                update = partial(DurableCopy.resize, intact_until=third)
-            case "fallocate":
-                update = DurableCopy.resize
-            case name:  # A truncation, or an open with O_TRUNC.
-                size = second if name in ("truncate", "ftruncate") else 0
-                update = DurableCopy.resize
-                if size < status.st_size:
-                    update = partial(DurableCopy.resize, intact_until=size)
-
-        # The filter tests only bits of the command, so other commands than F_SETFL get here, too.
-        if call.name != "fcntl" or second == fcntl.F_SETFL:
-            self._cache.change(inode_of(status), update)
+            case "fallocate", (_, mode, offset, *_) if mode & ~_FALLOC_FL_KEEP_SIZE:
+                update = partial(DurableCopy.before_resize, intact_until=offset)
+            case "fallocate", _:
+                update = DurableCopy.before_resize
+            case name, arguments:  # A truncation, or an open with O_TRUNC.
+                new_size = arguments[1] if name in ("truncate", "ftruncate") else 0
+                update = DurableCopy.before_resize
+                if new_size < status.st_size:
+                    update = partial(DurableCopy.before_resize, intact_until=new_size)
+        self._cache.change(inode_of(status), update)
 
     def _note_synced(self, files: Collection[Inode]) -> None:
         if self._is_serving and not self.has_synced_data:
@@ -325,10 +330,10 @@ class PowerSupply:
     def _synced_by(self, call: SystemCall) -> Collection[Inode]:
         if self._syncs_file_system(call):
             return self._cache.watched
-        if call.name == "msync" and not call.arguments[0] % mmap.PAGESIZE:  # Else it fails.
+        if call.name == "msync" and call.arguments[0] % mmap.PAGESIZE == 0:  # Unaligned, it fails.
             # A mapping's path may be gone, and its device is not stat's.
             mapped = {inode_number for inode_number, _ in call.mappings()}
-            return [inode for inode in self._cache.watched if inode[1] in mapped]
+            return [(device, number) for device, number in self._cache.watched if number in mapped]
         is_file_sync = call.name in ("fsync", "fdatasync")
         return [inode_of(status)] if is_file_sync and (status := call.fstat()) is not None else []
 
@@ -338,7 +343,7 @@ class PowerSupply:
             return status.st_dev == self.directory.stat().st_dev
         return call.name == "sync"
 
-    def _is_data_file(self, path: Path) -> bool:
+    def _may_hold_data(self, path: Path) -> bool:
         if name := reachable_name(self.directory, str(path)):
             return any(matches(name, glob) for glob in self._patterns)
         if path.is_relative_to(self.directory):
@@ -349,13 +354,15 @@ class PowerSupply:
                 path.match("n*.jsonl") or path.suffix == ASSERTIONS_SUFFIX
             )
             return not is_ours and not _SCRATCH.search(str(path))
+        return self._is_linked_as_data(path)
 
-        # A file outside counts if the node's directory has a link to it that the globs match.
+    def _is_linked_as_data(self, path: Path) -> bool:
+        """Match a file outside by links: with data -> /mnt/db, /mnt/db/log counts as data/log."""
         entries = walk(self.directory).items()
         links = (link for link, status in entries if stat.S_ISLNK(status.st_mode))
         targets = ((link, Path(os.path.realpath(link))) for link in links)
         return any(
-            self._is_data_file(link / path.relative_to(target))
+            self._may_hold_data(link / path.relative_to(target))
             for link, target in targets
             if path.is_relative_to(target)
         )

@@ -32,7 +32,7 @@ class SharedSupply(PowerSupply):
                 self.on_start()
             self.running.add(node)
             # ``on_start`` is skipped while other nodes run, but no sync may stay stalled.
-            self._is_failing = False
+            self._is_losing_power = False
 
     def on_node_stop(self, node: str) -> None:
         with self._running_lock:
