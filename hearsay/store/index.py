@@ -21,7 +21,7 @@ from msgspec import Struct
 from hearsay.base.errors import BadInput, EnvironmentFailure
 from hearsay.base.files import confined, read_json
 from hearsay.base.wall_clock import utc_now
-from hearsay.nemesis.kinds.kinds import is_default_variant, variants_of, without_variant
+from hearsay.nemesis.kinds.kinds import is_usual_variant, variants_of, without_variant
 from hearsay.store.store import CAMPAIGNS, SCHEDULES, RunDirectory
 from hearsay.workloads.aliases import WORKLOAD_ALIASES
 
@@ -505,7 +505,7 @@ def _fault_condition(fault: str) -> _Condition:
 
     # A kind also finds its variants.  A variant also finds its kind, if the kind includes it.
     names = [fault, *variants_of(fault)]
-    if is_default_variant(fault):
+    if is_usual_variant(fault):
         names.append(without_variant(fault))
     any_of = " or ".join(["instr(faults, ?)"] * len(names))
     return _Condition(f"({any_of})", tuple(str(_to_sql((name,))) for name in names))

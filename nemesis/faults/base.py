@@ -17,7 +17,7 @@ from hearsay.nemesis.errors import FaultFailed, NoTarget
 from hearsay.nemesis.evidence import Evidence, merge_evidence
 from hearsay.nemesis.faults.target import (
     AnyNode,
-    ChainRole,
+    ChainTarget,
     Follower,
     Leader,
     Minority,
@@ -67,7 +67,7 @@ class ClusterView:
     def resolve(self, target: Target, candidates: Sequence[NodeId] = ()) -> ResolvedTarget:
         """Return the nodes that ``target`` stands for now, among ``candidates`` (default: all)."""
         knows_nothing_of_leader = not self.reports_leader and not self.sources
-        if knows_nothing_of_leader and isinstance(target, Leader | Follower | ChainRole):
+        if knows_nothing_of_leader and isinstance(target, Leader | Follower | ChainTarget):
             target = AnyNode()
         nodes = self._narrow(candidates or self.nodes, target)
         return resolve(

@@ -14,7 +14,7 @@ from hearsay.nemesis.faults.base import NodeFault
 from hearsay.nemesis.faults.target import describe_target
 
 LEASE_DRIFT_PPM: Final = 4_000
-"""A drift that leases tolerate, in parts per million."""
+"""A drift that the leases of leaders tolerate, in parts per million; a guess."""
 
 
 class ClockFault(NodeFault, frozen=True):
@@ -42,14 +42,19 @@ class ClockFault(NodeFault, frozen=True):
 
     async def inject_node(self, node: NodeId, controls: Controls) -> Evidence:
         evidence = await controls.clocks.impose_on_clock(node, self.condition())
-        return merge_evidence((Evidence(self._describe_effect(), evidence.effect), evidence))
+        return _prefixed(self._describe_effect(), evidence)
 
     async def undo(self, nodes: Sequence[NodeId], controls: Controls) -> Evidence:
         evidence = merge_evidence(
             [await controls.clocks.lift_from_clock(node, self.condition()) for node in nodes]
         )
         description = f"let the clocks of {', '.join(nodes)} run normally again"
-        return merge_evidence((Evidence(description, evidence.effect), evidence))
+        return _prefixed(description, evidence)
+
+
+def _prefixed(text: str, evidence: Evidence) -> Evidence:
+    """Return ``evidence`` with ``text`` before its description, and with the same effect."""
+    return merge_evidence((Evidence(text, evidence.effect), evidence))
 
 
 class ClockBump(ClockFault, frozen=True, tag="clock:bump"):
@@ -98,7 +103,7 @@ class ClockRate(ClockFault, frozen=True, tag="clock:rate"):
 
 
 class ClockDrift(ClockRate, frozen=True, tag="clock:drift"):
-    """A drift that is meant to stay within what leases allow for."""
+    """A drift that is meant to stay within what the leases of leaders allow for."""
 
 
 class ClockStrobe(ClockFault, frozen=True, tag="clock:strobe"):
@@ -118,7 +123,7 @@ AnyClockFault: TypeAlias = ClockBump | ClockSkew | ClockRate | ClockDrift | Cloc
 
 
 def breaks_leases(fault: object) -> bool:
-    """Return whether ``fault`` may make a clock more wrong than leases allow for."""
+    """Return whether ``fault`` may make a clock more wrong than the leases of leaders allow for."""
     if isinstance(fault, ClockRate):
         return abs(fault.ppm) > LEASE_DRIFT_PPM
     return isinstance(fault, ClockFault)

@@ -129,7 +129,7 @@ class Isolate(Partition, frozen=True, omit_defaults=True, tag="partition:isolate
 
     def choose_links(self, view: ClusterView) -> tuple[ResolvedTarget, frozenset[Link]]:
         hit = view.resolve(self.target)
-        clients = self.clients and not _duplicates_requests(self.how)
+        clients = self.clients and _is_safe_for_clients(self.how)
         return hit, _links_of(hit.nodes, view.nodes, includes_clients=clients)
 
 
@@ -194,8 +194,8 @@ class OneWay(Partition, frozen=True, tag="partition:one-way"):
     def choose_links(self, view: ClusterView) -> tuple[ResolvedTarget, frozenset[Link]]:
         origin = view.resolve(self.source)
         others = [node for node in view.nodes if node not in origin.nodes]
-        is_random = not isinstance(self.dest, Named | Leader | All | TriggerNode)
-        end = view.resolve(self.dest, others if is_random else ())
+        dest_is_fixed = isinstance(self.dest, Named | Leader | All | TriggerNode)
+        end = view.resolve(self.dest, view.nodes if dest_is_fixed else others)
         # The journal names the side with fewer nodes as the one that was hit.
         hit = min(origin, end, key=lambda resolved: len(resolved.nodes))
         return hit, partition_shapes.one_way(origin.nodes, end.nodes)
@@ -217,13 +217,14 @@ class Shun(Partition, frozen=True, tag="partition:shun"):
     def choose_links(self, view: ClusterView) -> tuple[ResolvedTarget, frozenset[Link]]:
         leader = view.resolve(Leader())
         others = [node for node in view.nodes if node not in leader.nodes]
-        if isinstance(self.target, Minority):  # A minority of the leader's role, itself included.
+        if isinstance(self.target, Minority):
+            # The size is a minority of the leader's whole role: of 5 nodes, 2 of the 4 followers.
             group = view.by_role.group_of(leader.nodes[0])
             peers = [node for node in others if node in group] or others
             hit = tuple(sorted(view.rng.sample(peers, max(1, minority_size(len(group))))))
         else:
-            is_random = isinstance(self.target, Follower | AnyNode)
-            hit = view.resolve(self.target, others if is_random else ()).nodes
+            must_avoid_leader = isinstance(self.target, Follower | AnyNode)
+            hit = view.resolve(self.target, others if must_avoid_leader else view.nodes).nodes
         return ResolvedTarget(hit, leader.note), partition_shapes.between(leader.nodes, hit)
 
 
@@ -280,7 +281,7 @@ class Hub(Partition, frozen=True, omit_defaults=True, tag="partition:hub"):
     def choose_links(self, view: ClusterView) -> tuple[ResolvedTarget, frozenset[Link]]:
         center = view.rng.choice(view.resolve(self.target).nodes)
         others = [node for node in view.nodes if node != center]
-        links = partition_shapes.between(others, others)
+        links = partition_shapes.between(others, others)  # All that do not touch the hub.
         if self.isolates_leader:
             links |= partition_shapes.between([center], view.resolve(Leader(), others).nodes)
         return ResolvedTarget((center,), "hub"), links
@@ -326,14 +327,14 @@ class FlappingPartition(LinkFault, frozen=True, tag="partition:flapping"):
             yield Flapping(self.period_ns, turn, len(nodes)), node_links
 
 
-_LINK_SELECTORS: Final = ("target", "direction")
+_SHAPE_FIELDS: Final = ("target", "direction")
 
 
 class NodeLinksFault(LinkConditionFault, frozen=True):
     """The base class of faults that impose one condition on all links of the target's nodes.
 
-    The fields that do not select the links are the arguments with which ``make_condition`` makes
-    that condition.
+    ``make_condition`` is called with all fields but ``target`` and ``direction``.  For example,
+    ``Throttle(Leader(), bytes_per_s=2000)`` imposes ``Throttled(bytes_per_s=2000)``.
     """
 
     make_condition: ClassVar[Callable[..., Condition]]
@@ -346,7 +347,7 @@ class NodeLinksFault(LinkConditionFault, frozen=True):
     @property
     def condition(self) -> Condition:
         fields = asdict(self)
-        arguments = {name: value for name, value in fields.items() if name not in _LINK_SELECTORS}
+        arguments = {name: value for name, value in fields.items() if name not in _SHAPE_FIELDS}
         return type(self).make_condition(**arguments)
 
     def describe(self) -> str:
@@ -358,7 +359,7 @@ class NodeLinksFault(LinkConditionFault, frozen=True):
     def choose_links(self, view: ClusterView) -> tuple[ResolvedTarget, frozenset[Link]]:
         hit = view.resolve(self.target)
         return hit, _links_of(
-            hit.nodes, view.nodes, includes_clients=not _duplicates_requests(self.condition)
+            hit.nodes, view.nodes, includes_clients=_is_safe_for_clients(self.condition)
         )
 
 
@@ -443,7 +444,7 @@ class SlowCloseConnections(NodeLinksFault, frozen=True, tag="connections:slow-cl
 
 
 class MessageFault(NodeLinksFault, frozen=True):
-    """The base class of faults within the messages that nodes get.
+    """The base class of faults that split a message, or cut it short, on its way to a node.
 
     Messages to clients are left alone, or the system would be blamed for a careless test client.
     """
@@ -456,13 +457,13 @@ class MessageFault(NodeLinksFault, frozen=True):
 class SplitMessages(MessageFault, frozen=True, tag="connections:split"):
     make_condition = Splitting
 
-    latency_ns: Nanos = Nanos(2 * MS)
+    latency_ns: Nanos = Nanos(2 * MS)  # The pause between two pieces; a guess.
 
 
 class CutConnections(MessageFault, frozen=True, tag="connections:cut"):
     make_condition = ConnectionCut
 
-    probability: float = 0.1
+    probability: float = 0.1  # For each message; a guess.
 
 
 class CallFault(NodeLinksFault, frozen=True):
@@ -586,19 +587,18 @@ def degraded_name(condition: Condition) -> str:
     return _DEGRADED_NAMES.get(type(condition), f"connections:{condition.__struct_config__.tag}")
 
 
-def _duplicates_requests(condition: Condition) -> bool:
-    """Return whether requests may arrive twice.
+def _is_safe_for_clients(condition: Condition) -> bool:
+    """Return false if requests may arrive twice.
 
-    Such a condition is kept off the links of clients, because a client assumes that each request
-    which it sends is executed at most once (``ClientSession``).
+    A client assumes that each request which it sends is executed at most once (``ClientSession``).
     """
     match condition:
         case Lossy(duplication=probability):
-            return probability > 0
+            return probability == 0
         case RpcFault(how=how):
-            return how is RpcFaultKind.DUPLICATE
+            return how is not RpcFaultKind.DUPLICATE
         case _:
-            return False
+            return True
 
 
 def _shuffled(view: ClusterView) -> list[NodeId]:

@@ -18,6 +18,7 @@ from hearsay.nemesis.errors import ImpossibleShape
 
 RING_NODES_MIN = 4
 _LISTED_LINKS_MAX: Final = 20
+_EXAMPLE_LINKS: Final = 3
 
 
 def one_way(sources: Iterable[NodeId], targets: Collection[NodeId]) -> frozenset[Link]:
@@ -93,7 +94,7 @@ def describe_cuts(links: Iterable[Link]) -> str:
         elif natural_key(link.source) < natural_key(link.target):
             parts.append(f"{link.source} <-x-> {link.target}")
     if len(parts) > _LISTED_LINKS_MAX:
-        return f"{', '.join(parts[:3])} and {len(parts) - 3:,} more"
+        return f"{', '.join(parts[:_EXAMPLE_LINKS])} and {len(parts) - _EXAMPLE_LINKS:,} more"
     return ", ".join(parts) or "nothing to cut"
 
 
@@ -103,21 +104,25 @@ def describe_partition(links: Collection[Link]) -> str:
     single_way = [link for link in links if Link(link.target, link.source) not in links]
 
     parts = []
-    cut_off = _targets_by_sources(both_ways)
-    for sources, nodes in cut_off.items():
-        is_symmetric = cut_off.get(nodes) == sources
-        if is_symmetric and (len(sources), sources) < (len(nodes), nodes):
-            continue  # The same cut was reported from its other side.
-        verb = "is" if len(nodes) == 1 else "are"
-        parts.append(f"{list_names(nodes)} {verb} cut off from {list_names(sources)}")
-    for sources, nodes in _targets_by_sources(single_way).items():
-        verb = "does" if len(nodes) == 1 else "do"
-        parts.append(f"{list_names(nodes)} {verb} not hear {list_names(sources)}")
+    cut_off = _deaf_by_unheard(both_ways)
+    for unheard, deaf in cut_off.items():
+        has_mirror = cut_off.get(deaf) == unheard
+        mirror_is_shorter = (len(unheard), unheard) < (len(deaf), deaf)
+        if has_mirror and mirror_is_shorter:
+            continue  # Say "n2 is cut off from n0, n1", and not also the reverse.
+        verb = "is" if len(deaf) == 1 else "are"
+        parts.append(f"{list_names(deaf)} {verb} cut off from {list_names(unheard)}")
+    for unheard, deaf in _deaf_by_unheard(single_way).items():
+        verb = "does" if len(deaf) == 1 else "do"
+        parts.append(f"{list_names(deaf)} {verb} not hear {list_names(unheard)}")
     return "; ".join(parts)
 
 
-def _targets_by_sources(links: Collection[Link]) -> dict[tuple[str, ...], tuple[str, ...]]:
-    """Group the targets of ``links`` that have the same sources; small groups come first."""
+def _deaf_by_unheard(links: Collection[Link]) -> dict[tuple[str, ...], tuple[str, ...]]:
+    """Group the targets of ``links`` that have the same sources; small groups come first.
+
+    If n2 hears neither n0 nor n1, the result has ``("n0", "n1"): ("n2",)``.
+    """
     groups: dict[tuple[str, ...], tuple[str, ...]] = {}
     for node in sorted({link.target for link in links}):
         sources = tuple(sorted(link.source for link in links if link.target == node))

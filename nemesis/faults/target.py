@@ -1,4 +1,4 @@
-"""The target of a fault: named by role in a schedule, resolved to nodes when the fault begins."""
+"""The target of a fault: described in a schedule ("the leader"), resolved to nodes as it begins."""
 
 from __future__ import annotations
 
@@ -34,11 +34,14 @@ class Follower(Struct, frozen=True, tag_field="role", tag="follower"):
 
 
 class AnyNode(Struct, frozen=True, tag_field="role", tag="any"):
-    """A target: a random node, whatever its role."""
+    """A target: any random node."""
 
 
 class Minority(Struct, frozen=True, tag_field="role", tag="minority"):
-    """A target: as many nodes as one random role can lose, (n - 1) // 2, but at least one."""
+    """A target: a random minority, (n - 1) // 2 nodes but at least one.
+
+    If the system declares roles, all are of one role, which ``ClusterView.resolve`` chooses.
+    """
 
 
 class All(Struct, frozen=True, tag_field="role", tag="all"):
@@ -82,12 +85,12 @@ class ChainEnd(Struct, frozen=True, tag_field="role", tag="chain-end"):
     """A target: the last node of the longest replication chain; ties are broken at random."""
 
 
-ChainRole: TypeAlias = Puller | Relay | ChainEnd
-"""Roles that depend on which node pulls from which."""
+ChainTarget: TypeAlias = Puller | Relay | ChainEnd
+"""Targets that depend on which node pulls from which."""
 Victim: TypeAlias = Held | Released | Lagging
-"""Roles that depend on what other faults have done."""
+"""Targets that depend on what other faults have done."""
 Target: TypeAlias = (
-    Named | Leader | Follower | AnyNode | Minority | All | TriggerNode | Victim | ChainRole | Role
+    Named | Leader | Follower | AnyNode | Minority | All | TriggerNode | Victim | ChainTarget | Role
 )
 
 TARGETS_BY_NAME: Final[Mapping[str, Target]] = {
@@ -110,6 +113,7 @@ TARGETS_BY_NAME: Final[Mapping[str, Target]] = {
 """The targets that users name by one word."""
 
 NO_SOURCES: Final[Mapping[NodeId, NodeId]] = {}
+_FOLLOWER: Final = "follower"
 _NO_LEADER: Final = "random node, because no leader is known"
 
 
@@ -143,13 +147,13 @@ def resolve(  # noqa: C901  It is a flat match.
 ) -> ResolvedTarget:
     """Return the nodes that ``target`` stands for now.
 
-    The result is deterministic given ``rng``. If the target is a role that no node has, such as
+    The result is deterministic given ``rng``. If no node fits the target, say because there is no
     leader, a random node is chosen instead, and the result's ``note`` says so.
 
     Args:
         target: The target to resolve.
-        nodes: The nodes that may be hit, at least one; for a ``Role`` or a ``Victim``, they must
-            all be such nodes.
+        nodes: The nodes that may be hit, at least one.  For a ``Role`` or a ``Victim``, the caller
+            has already narrowed them to those that fit.
         leader: The node that leads, if that is known.
         rng: Picks the nodes if the target leaves a choice.
         sources: The node that each node pulls from, as far as that is known.
@@ -157,7 +161,7 @@ def resolve(  # noqa: C901  It is a flat match.
 
     Raises:
         UnknownNode: A named node is not among ``nodes``.
-        NoTarget: The node of the event is not.
+        NoTarget: ``trigger_node`` is not among ``nodes``.
     """
     assert nodes, "a cluster has at least one node"
     match target:
@@ -255,37 +259,36 @@ def _choose_follower(
     followers = [node for node in nodes if node != leader]
     if not followers:
         return ResolvedTarget(tuple(nodes), "chose the leader, because there is no follower")
-    note = _NO_LEADER if leader is None else "follower"
+    note = _NO_LEADER if leader is None else _FOLLOWER
     return ResolvedTarget((rng.choice(followers),), note)
 
 
 def _choose_in_chain(
-    role: ChainRole,
+    target: ChainTarget,
     nodes: Sequence[NodeId],
     leader: NodeId | None,
     rng: random.Random,
     sources: Mapping[NodeId, NodeId],
 ) -> ResolvedTarget:
-    """Choose a node that has ``role``; if there is none, any follower."""
-    found, note = _nodes_with_chain_role(role, nodes, leader, sources)
+    """Choose a node that fits ``target``; if there is none, any follower."""
+    found, note = _nodes_in_chain(target, nodes, leader, sources)
     if found:
         return ResolvedTarget((rng.choice(found),), note)
 
     follower = _choose_follower(nodes, leader, rng)
-    is_follower = leader is not None and leader not in follower.nodes
-    fallback = "a follower" if is_follower else follower.note
+    fallback = "a follower" if follower.note == _FOLLOWER else follower.note
     return ResolvedTarget(follower.nodes, f"no {note}: {fallback}")
 
 
-def _nodes_with_chain_role(
-    role: ChainRole,
+def _nodes_in_chain(
+    target: ChainTarget,
     nodes: Sequence[NodeId],
     leader: NodeId | None,
     sources: Mapping[NodeId, NodeId],
 ) -> tuple[list[NodeId], str]:
-    """Return the nodes that have ``role``, and the role's name as the journal shows it."""
+    """Return the nodes that fit ``target``, and its name as the journal shows it."""
     followers = [node for node in nodes if node != leader]
-    match role:
+    match target:
         case Puller():
             pullers = [node for node in followers if node in sources and sources[node] == leader]
             return pullers, "node that pulls from the leader"
@@ -298,7 +301,7 @@ def _nodes_with_chain_role(
                 return [], "chain end"
             return [node for node in followers if length[node] == longest], "chain end"
         case _:
-            assert_never(role)
+            assert_never(target)
 
 
 def _chain_length(node: NodeId, leader: NodeId | None, sources: Mapping[NodeId, NodeId]) -> int:

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import random
-from collections.abc import Awaitable, Callable, Collection, Mapping
+from collections.abc import Awaitable, Callable, Collection, Mapping, Sequence
 from dataclasses import dataclass
 from typing import TypeVar, assert_never
 
@@ -17,7 +17,7 @@ from hearsay.nemesis.faults.network import Hub, Shun
 from hearsay.nemesis.faults.target import (
     NO_SOURCES,
     All,
-    ChainRole,
+    ChainTarget,
     Held,
     Lagging,
     Named,
@@ -43,7 +43,7 @@ class InjectedFault:
             partition that has fewer nodes, or the node that bridges two sides.
         detail: Further details in words ("leader; n0 <-x-> n1").
         links: The links that it hit, if it is a fault of links.
-        leader: The node that was taken for the leader, if any.
+        leader: The leader that the system reported, if it was asked.
         took_effect: True if the fault took effect, false if it did not, ``None`` if that is not
             known yet.
         lost_files: See ``Evidence``.
@@ -103,15 +103,17 @@ async def inject(
         leader = await controls.nodes.leader()
     sources = await _sources(fault, controls)
     damaged = controls.disks.damaged_nodes()
+    assumed_leader = leader if controls.reports_leader else sole_writer
+    can_aim_at_leader = controls.reports_leader or sole_writer is not None
     view = ClusterView(
         nodes=controls.names,
-        leader=leader if controls.reports_leader else sole_writer,
+        leader=assumed_leader,
         rng=rng,
         sources=sources,
         roles=controls.roles,
         trigger_node=trigger_node,
         damaged=damaged,
-        reports_leader=controls.reports_leader or sole_writer is not None,
+        reports_leader=can_aim_at_leader,
         victims=_victims(controls, leader, active, released),
     )
     outage = Outage.of(((other.fault, other.nodes) for other in active), controls.nodes.starting())
@@ -156,15 +158,17 @@ def _victims(
     released: Collection[NodeId],
 ) -> dict[Victim, Collection[NodeId]]:
     """Return the nodes that each of the targets which depend on other faults may stand for."""
-    cut_off = Outage.of((other.fault, other.nodes) for other in active).unavailable
+    # Unlike in ``inject``, nodes that are starting count as available: they may be those that lag.
+    out_of_action = Outage.of((other.fault, other.nodes) for other in active).unavailable
     indexes = {
         node: index
         for node, index in controls.nodes.indexes().items()
-        if node != leader and node not in cut_off
+        if node != leader and node not in out_of_action
     }
     lagging = [node for node, index in indexes.items() if index == min(indexes.values())]
+    newest = list(active)[-1] if active else None
     return {
-        Held(): [*active][-1].nodes if active else (),
+        Held(): newest.nodes if newest else (),
         Released(): released,
         Lagging(): lagging or released,
     }
@@ -181,22 +185,22 @@ async def _inject_node_fault(
     fault: NodeFault, targets: tuple[NodeId, ...], controls: Controls
 ) -> Hit:
     """Inject ``fault``, and keep the nodes that it silences from being started meanwhile."""
-    missed = set(targets)
+    hit: Sequence[NodeId] = ()
     if fault.silences:
         # Beforehand: a node may die before ``inject`` returns.
         controls.nodes.start_blockers.add(fault, *targets)
     try:
-        nodes, evidence = await fault.inject(targets, controls)
-        missed.difference_update(nodes)
+        hit, evidence = await fault.inject(targets, controls)
     finally:
+        missed = set(targets).difference(hit)  # All of them, if it raised.
         controls.nodes.start_blockers.lift(fault, *missed)
-    return nodes, evidence
+    return hit, evidence
 
 
 async def _sources(fault: Fault, controls: Controls) -> Mapping[NodeId, NodeId]:
     """Return each node's sync source if ``fault`` needs that and the system can tell, else {}."""
     targets = (getattr(fault, name) for name in fault.__struct_fields__)
-    if any(isinstance(target, ChainRole) for target in targets):
+    if any(isinstance(target, ChainTarget) for target in targets):
         return await controls.nodes.sources()
     return NO_SOURCES
 

@@ -24,6 +24,7 @@ from hearsay.system_under_test.nodes.user_code.threads import UserThread
 from hearsay.system_under_test.programs.processes.child import UnexpectedExit
 from hearsay.system_under_test.programs.processes.errors import ProcessFailed
 
+# These times are guesses.
 READMIT_TIMEOUT_S: Final = 15.0
 """How long failed attempts to add removed nodes back are repeated."""
 TRANSFER_TIMEOUT_S: Final = 5.0
@@ -31,7 +32,9 @@ TRANSFER_TIMEOUT_S: Final = 5.0
 TRANSFER_QUEUE_S: Final = 1.0
 """A transfer waits for the previous one until that has taken this long; then it fails."""
 _RETRY_INTERVAL_S: Final = 0.25
+"""The pause between two attempts to add a node back."""
 _LEADER_INTERVAL_S: Final = 0.05
+"""How often a transfer looks whether its wait is over."""
 
 _FaultGenerator: TypeAlias = Generator[object, None, object] | AsyncGenerator[object, None]
 
@@ -52,7 +55,8 @@ class Operator(NodeHooks):
     """The ``CustomFaultControl`` and the ``MemberControl`` of a live run.
 
     Attributes:
-        removed: The nodes that may be out of the cluster, and whether they certainly are.
+        removed: The nodes that may be out of the cluster: true if that is certain, and false if the
+            request to remove the node has not succeeded, but may still be carried out.
     """
 
     def __init__(self, nodes: Nodes, *, time_scale: float) -> None:
@@ -65,17 +69,17 @@ class Operator(NodeHooks):
         self._exited: set[str] = set()
         """The removed nodes whose processes have exited; they are started when they are back."""
         self._transfer: asyncio.Task[Evidence] | None = None
-        self._is_transfer_slow: Callable[[], bool] = lambda: False
+        self._queue_expired: Callable[[], bool] = lambda: False
+        """Returns whether the present transfer began more than ``TRANSFER_QUEUE_S`` ago."""
 
     # --- the system's own faults -----------------------------------------------
 
     async def begin_fault(self, name: str, node: NodeId) -> Evidence:
-        if (name, node) in self._active:  # The inner one would restore the outer one's damage.
+        if (name, node) in self._active:
+            # A second one would save the damaged state as the original, and restore that.
             raise FaultFailed(f"{name} is already active on {node}")
         custom = fault_methods(self._guarded.system)[name]
-        answer = await self._call(
-            custom.method, custom.method, *self._arguments_for(custom.method, node)
-        )
+        answer = await self._call_on_node(custom.method, node)
         if isinstance(answer, Generator | AsyncGenerator):
             # It is held from now on, so that it is undone even if the run ends before it yields.
             self._active[name, node] = active = _ActiveFault(custom.method, answer, UserThread())
@@ -122,10 +126,10 @@ class Operator(NodeHooks):
         """Run the next half of a fault, and return what it yields or returns."""
         step = _next if isinstance(active.generator, Generator) else _anext
         has_yielded, answer = await self._call(
-            active.method, step, active.generator, thread=active.thread
+            step, active.generator, method=active.method, thread=active.thread
         )
         if has_yielded != must_yield:
-            raise self._user_error(
+            raise self._report_user_error(
                 active.method, "a fault that is a generator must yield exactly once"
             )
         return answer
@@ -133,10 +137,10 @@ class Operator(NodeHooks):
     # --- membership ------------------------------------------------------------
 
     async def remove(self, node: NodeId) -> Evidence:
-        removed = [other for other, is_certain in self.removed.items() if is_certain]
-        if node in removed:
+        certainly_removed = [other for other, is_certain in self.removed.items() if is_certain]
+        if node in certainly_removed:
             raise FaultFailed(f"{node} is removed already")
-        if len(removed) == len(self._nodes.all) - 1:
+        if len(certainly_removed) == len(self._nodes.all) - 1:
             raise FaultFailed(f"{node} is the last member")
 
         self.removed[node] = False  # A request whose answer is lost may still be carried out.
@@ -173,6 +177,8 @@ class Operator(NodeHooks):
                 return evidence
             await pause(_RETRY_INTERVAL_S)
 
+    # --- hooks of ``Nodes``: a removed node may exit, or refuse to start -------
+
     async def start(self, node: NodeId, start: Callable[[], Awaitable[None]]) -> None:
         try:
             await start()
@@ -184,12 +190,14 @@ class Operator(NodeHooks):
         return self._accept_exit(death.name)
 
     def _accept_exit(self, node: str) -> bool:
-        """Return whether ``node`` may exit because it was removed; it then stays down."""
+        """Keep ``node`` down and return true, if its removal explains that it has exited."""
         if node not in self.removed or getattr(self._guarded.system, "outlives_removal", False):
             return False
         self._exited.add(node)
         self._nodes.start_blockers.add(self, node)  # ``readmit`` lifts this blocker.
         return True
+
+    # --- transfers of leadership -----------------------------------------------
 
     async def transfer(self, target: NodeId) -> Evidence:
         """Begin a transfer in the background.
@@ -200,10 +208,10 @@ class Operator(NodeHooks):
             FaultFailed: The previous transfer takes too long.
         """
         while self._transfer is not None and not self._transfer.done():
-            if self._is_transfer_slow():
+            if self._queue_expired():
                 raise FaultFailed("the previous transfer is still under way")
             await asyncio.wait([self._transfer], timeout=_LEADER_INTERVAL_S)
-        self._is_transfer_slow = loop_deadline(TRANSFER_QUEUE_S)
+        self._queue_expired = loop_deadline(TRANSFER_QUEUE_S)
         self._transfer = asyncio.create_task(self._hand_over(target))
         return Evidence()
 
@@ -242,7 +250,7 @@ class Operator(NodeHooks):
     async def _change_membership(self, name: str, node: NodeId, success: str) -> Evidence:
         method = self._guarded.method(name)
         try:
-            answer = await self._call(method, method, *self._arguments_for(method, node))
+            answer = await self._call_on_node(method, node)
         except FaultFailed as error:
             return Evidence(str(error), effect=False)
         if isinstance(answer, Evidence):
@@ -251,14 +259,15 @@ class Operator(NodeHooks):
 
     # --- running the methods ---------------------------------------------------
 
-    def _arguments_for(self, method: Callable[..., Any], node: NodeId) -> tuple[object, ...]:
-        return node_arguments(method, self._nodes[node], self._nodes.all)
+    async def _call_on_node(self, method: Callable[..., Any], node: NodeId) -> Any:
+        arguments = node_arguments(method, self._nodes[node], self._nodes.all)
+        return await self._call(method, *arguments, method=method)
 
     async def _call(
         self,
-        method: Callable[..., Any],
         function: Callable[..., Any],
         *arguments: object,
+        method: Callable[..., Any],
         thread: UserThread | None = None,
     ) -> Any:
         """Return the result of ``function``, which runs ``method`` or a half of it.
@@ -274,7 +283,7 @@ class Operator(NodeHooks):
             message = (
                 f"it did not return within {CONTROL_TIMEOUT_S:g} s; give its requests a time limit"
             )
-            raise self._user_error(method, message) from error
+            raise self._report_user_error(method, message) from error
         except UserException as error:
             if error.is_user_error:
                 self._guarded.report_fatal_user_error(f"{method.__name__}(): {error}")
@@ -283,9 +292,9 @@ class Operator(NodeHooks):
     def _require_text(self, method: Callable[..., Any], answer: object) -> str:
         if answer is None or isinstance(answer, str):
             return answer or ""
-        raise self._user_error(method, f"it gave {answer!r:.80}, neither a string nor None")
+        raise self._report_user_error(method, f"it gave {answer!r:.80}, neither a string nor None")
 
-    def _user_error(self, method: Callable[..., Any], problem: str) -> FaultFailed:
+    def _report_user_error(self, method: Callable[..., Any], problem: str) -> FaultFailed:
         message = f"{method.__name__}(): {problem} ({defined_at(method)})"
         self._guarded.report_fatal_user_error(message)
         return FaultFailed(message)

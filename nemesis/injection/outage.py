@@ -54,13 +54,13 @@ class Outage:
     ) -> ResolvedTarget:
         """Return the nodes that ``fault`` hits.  Most faults hit only nodes whose processes run.
 
-        1. If the target is a role, such as the leader, overlapping faults must leave a majority of
-           each of the system's roles in action. So the fault may hit fewer nodes than planned, or
-           none. In a role of one or two nodes, one node may be put out of action.
+        1. If the target names no nodes (the leader, a minority ...), overlapping faults must leave
+           a majority of each role in action.  So the fault may hit fewer nodes than planned, or
+           none.  In a role of one or two nodes, one node may be put out of action.
         2. If the target is ``Named`` or ``All``, that limit does not apply. If overlapping faults
            leave no majority, the result's ``note`` reports it.
         3. Whatever the target, damage stays on the same minority throughout a run.
-        4. If a role stands for a node that is not ``eligible``, one that is takes its place.
+        4. If a target as in rule 1 gives a node that is not ``eligible``, one that is replaces it.
            An empty ``eligible`` allows all nodes.
 
         Raises:
@@ -79,8 +79,8 @@ class Outage:
         else:
             hit = _resolve_among_eligible(fault, view, candidates, eligible)
         if fault.damages and view.damaged is not None:
-            substitutes = () if is_explicit else candidates
-            hit = _limit_damage(fault, hit, substitutes, view.damaged, view)
+            may_substitute = () if is_explicit else candidates
+            hit = _limit_damage(fault, hit, may_substitute, view.damaged, view)
 
         nodes = tuple(node for node in hit.nodes if node in candidates)
         left_out = [node for node in hit.nodes if node not in candidates]
@@ -120,20 +120,21 @@ class Outage:
         """
         # A target that is not explicit stands for nodes of one role.
         group = view.by_role.group_of(hit.nodes[0]) - self.removed
-        members = [node for node in hit.nodes if node in group]
-        others = sorted((self.unavailable & group).difference(hit.nodes))
-        budget = _tolerated_failures(group) - len(others)
-        if len(members) <= budget or not others:
+        hit_members = [node for node in hit.nodes if node in group]
+        already_out = sorted((self.unavailable & group).difference(hit.nodes))
+        budget = _tolerated_failures(group) - len(already_out)
+        if len(hit_members) <= budget or not already_out:
             return hit
         if budget <= 0:
-            out = _describe_nodes(others, "already unavailable")
+            out = _describe_nodes(already_out, "already unavailable")
             raise NoTarget(f"{out}; hitting another node would leave no majority")
 
-        chosen = view.rng.sample(members, budget)
-        nodes = tuple(node for node in hit.nodes if node in chosen or node not in members)
+        chosen = view.rng.sample(hit_members, budget)
+        # A node that was removed from the cluster costs nothing, so it is still hit.
+        nodes = tuple(node for node in hit.nodes if node in chosen or node not in hit_members)
         note = (
             "some nodes were left alone to keep a majority:"
-            f" {_describe_nodes(others, 'already unavailable')}"
+            f" {_describe_nodes(already_out, 'already unavailable')}"
         )
         return ResolvedTarget(nodes, _join_notes(hit.note, note))
 
@@ -141,7 +142,7 @@ class Outage:
 def _resolve_among_eligible(
     fault: NodeFault, view: ClusterView, candidates: Sequence[NodeId], eligible: Collection[NodeId]
 ) -> ResolvedTarget:
-    """Resolve the target; if that gives a node whose turn it is not, choose one whose turn it is.
+    """Resolve the target; if that gives a node that is not ``eligible``, choose one that is.
 
     For example, "upgrade the leader" hits another node if only that still runs the old version.
     """
@@ -162,31 +163,32 @@ def _tolerated_failures(group: Collection[str]) -> int:
 def _limit_damage(
     fault: NodeFault,
     hit: ResolvedTarget,
-    others: Sequence[NodeId],
+    may_substitute: Sequence[NodeId],
     damaged: Collection[NodeId],
     view: ClusterView,
 ) -> ResolvedTarget:
     """Return ``hit`` without the nodes that must keep their data, so that most of each role do.
 
     Suppose that n1 of three nodes was damaged earlier, and that the fault now aims at n0.  Then n0
-    must keep its data, and n1 is damaged again in its place, if it is among ``others``.
+    must keep its data, and n1 is damaged again in its place, if it is in ``may_substitute``.
 
     In a cluster of one or two nodes, one may be damaged all the same: it must notice that, even if
     it cannot repair it.  In a larger system, such a small role is damaged only if the fault names
     it or its node.
     """
     groups = view.by_role.groups
-    budget_min = 1 if len(groups) == 1 or isinstance(fault.target, Named | Role) else 0
+    may_damage_small_role = len(groups) == 1 or isinstance(fault.target, Named | Role)
     must_keep_data: list[NodeId] = []
     for group in groups:
-        budget = max(budget_min, minority_size(len(group))) - len(group.intersection(damaged))
+        allowed = _tolerated_failures(group) if may_damage_small_role else minority_size(len(group))
+        room = max(0, allowed - len(group.intersection(damaged)))
         undamaged = [node for node in hit.nodes if node in group and node not in damaged]
-        must_keep_data += undamaged[max(0, budget) :]
+        must_keep_data += undamaged[room:]
     if not must_keep_data:
         return hit
 
-    available = [node for node in others if node in damaged and node not in hit.nodes]
-    substitutes = view.rng.sample(available, min(len(must_keep_data), len(available)))
+    damaged_before = [node for node in may_substitute if node in damaged and node not in hit.nodes]
+    substitutes = view.rng.sample(damaged_before, min(len(must_keep_data), len(damaged_before)))
     chosen = {*hit.nodes, *substitutes}.difference(must_keep_data)
     note = f"damage stays on {' and '.join(sorted({*damaged, *chosen})) or 'other roles'}"
     if not chosen:

@@ -2,8 +2,7 @@
 
 A *kind* is a name that ``--faults`` accepts, such as "kill", and "kill:loop" is a *variant* of it.
 Each stands for a list of *templates*: faults such as "kill the leader", or series of them, from
-which a plan chooses. A template is *possible* if the system supports it, and *default* if
-``--faults all`` may also plan it.
+which a plan chooses. A supported template is *default* if ``--faults all`` may plan it.
 """
 
 from __future__ import annotations
@@ -27,7 +26,7 @@ from hearsay.nemesis.kinds.kinds import (
     FaultKind,
     FaultTemplate,
     faults_of,
-    is_default_variant,
+    is_usual_variant,
     templates_of,
     unknown_kind_message,
 )
@@ -50,8 +49,8 @@ class Catalogue:
         roles: The roles of its nodes.
         reports_leader: True if it can say which node leads.
         unsupported_reason: Returns why the system does not support a fault, or ``None``.
-        is_forbidden: Returns whether that reason lies with this machine, and not with the system.
-        is_default: Returns whether a possible fault is planned by default. If not, it is planned
+        is_forbidden: Returns whether the system supports a fault, but this machine forbids it.
+        is_default: Returns whether a supported fault is planned by default. If not, it is planned
             only for a kind that is named, and that has no default template.
         mechanism: Returns the name of the mechanism by which a fault is injected.
         unsupported_triggers: Why a kind of trigger cannot fire in this system, for each that
@@ -90,11 +89,11 @@ class Catalogue:
         """
         if kind not in self.kinds:
             raise ImpossiblePlan(unknown_kind_message(kind, self.supported()))
-        if not (possible := self._supported_templates(kind, nodes)):
+        if not (supported := self._supported_templates(kind, nodes)):
             error = EnvironmentFailure if self.forbids(kind, nodes) else ImpossiblePlan
             raise error(f"{kind}: {self.explain_unsupported(kind, nodes)}")
-        # A kind without any default template was asked for by name, and so gets all possible ones.
-        return [template for template in possible if self._are_default([template])] or possible
+        # A kind without any default template was asked for by name, and so gets all that it has.
+        return [template for template in supported if self._are_default([template])] or supported
 
     def forbids(self, kind: str, nodes: Sequence[NodeId]) -> bool:
         """Return whether only this machine keeps ``kind`` from working."""
@@ -124,26 +123,28 @@ class Catalogue:
         return next(filter(None, map(self.unsupported_reason, faults)))
 
     def describe_missing(self, kind: str, nodes: Sequence[NodeId]) -> list[str]:
-        """Say which faults a possible ``kind`` lacks, and why: "power: it must be named ...".
+        """Say which faults a supported ``kind`` lacks, and why: "power: it must be named ...".
 
         Raises:
-            ImpossiblePlan: The kind is not possible; see ``templates``.
+            ImpossiblePlan: The kind is not supported; see ``templates``.
         """
         planned = faults_of(self.templates(kind, nodes))
-        by_reason: dict[str, dict[str, None]] = defaultdict(dict)
+        by_reason: dict[str, list[str]] = defaultdict(list)
         for fault in faults_of(templates_of(kind, nodes, self.kinds)):
             if fault not in planned:
-                by_reason[self.unsupported_reason(fault) or _ON_REQUEST][kind_of(fault)] = None
+                reason = self.unsupported_reason(fault) or _ON_REQUEST
+                if kind_of(fault) not in by_reason[reason]:
+                    by_reason[reason].append(kind_of(fault))
         return [f"{', '.join(names)}: {reason}" for reason, names in by_reason.items()]
 
     def distinct_kinds(self) -> list[str]:
-        """Return the kinds, and those variants that a kind alone does not stand for."""
-        return [kind for kind in self.kinds if not is_default_variant(kind)]
+        """Return the kinds, and the variants that they do not include, such as "kill:loop"."""
+        return [kind for kind in self.kinds if not is_usual_variant(kind)]
 
     def supported(
         self, nodes: Sequence[NodeId] = SAMPLE_NODES
     ) -> dict[str, Sequence[FaultTemplate]]:
-        """Return the templates of every kind and variant that is possible with ``nodes``."""
+        """Return the templates of every kind and variant that is supported with ``nodes``."""
         return {
             kind: self.templates(kind, nodes)
             for kind in self.kinds
@@ -153,8 +154,8 @@ class Catalogue:
     def default_kinds(self, nodes: Sequence[NodeId] = SAMPLE_NODES) -> tuple[str, ...]:
         """Return the names that ``--faults all`` stands for in a cluster of ``nodes``."""
         supported = self.supported(nodes)
-        possible = filter(supported.__contains__, self.distinct_kinds())
-        return tuple(kind for kind in possible if self._are_default(supported[kind]))
+        kinds = [kind for kind in self.distinct_kinds() if kind in supported]
+        return tuple(kind for kind in kinds if self._are_default(supported[kind]))
 
     def excluded_kinds(self, nodes: Sequence[NodeId]) -> dict[str, list[str]]:
         """Return the names that ``--faults all`` leaves out, by the reason for that."""
@@ -174,7 +175,8 @@ class Catalogue:
         """Raise ``MalformedSchedule`` at the first step that the system does not support."""
         for number, step in enumerate(schedule.steps):
             if (error := self.step_error(step)) is not None:
-                raise MalformedSchedule(f"step {number}: {': '.join(error)}")
+                field_name, problem = error
+                raise MalformedSchedule(f"step {number}: {field_name}: {problem}")
 
     def step_error(self, step: TimedFault) -> tuple[str, str] | None:
         """Return (field name, problem) if the trigger or the fault is impossible, else ``None``."""

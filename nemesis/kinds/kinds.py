@@ -3,8 +3,8 @@
 Each of these names stands for a list of *templates*.  A template is a single fault, such as
 "isolate the leader", a ``FaultSeries`` or ``Simultaneous`` faults.  The template that is aimed at
 the leader comes first.  A kind alone has the templates of its *usual* variants; the other variants
-must be named.  The numbers in a template are typical ones: each run samples its own around them
-(see ``parameters``).
+must be named.  The numbers in a template are guesses at typical ones: each run samples its own
+around them (see ``parameters``).
 """
 
 from __future__ import annotations
@@ -118,12 +118,14 @@ class FaultSeries:
 
         Every fault occurs at least once, even if that takes longer.
         """
-        count = max(len(self.faults), duration_ns // self.period_ns if self.repeats else 0)
-        staying_ns = self.active_ns + duration_ns
+        count = len(self.faults)
+        if self.repeats:
+            count = max(count, duration_ns // self.period_ns)
+        last_fault_ns = self.active_ns + duration_ns
         return tuple(
             TimedFault(
                 at_ns=Nanos(at_ns + number * self.period_ns),
-                duration_ns=Nanos(staying_ns if stays_active(self, fault) else self.active_ns),
+                duration_ns=Nanos(last_fault_ns if stays_active(self, fault) else self.active_ns),
                 fault=fault,
             )
             for number, fault in enumerate(islice(cycle(self.faults), count))
@@ -150,8 +152,8 @@ class FaultKind:
 
     Attributes:
         summary: One line that describes it.
-        templates: Returns its templates, given the nodes.  A variant that lacks this has those
-            templates of its kind that bear its name.
+        templates: Returns its templates, given the nodes.  If ``None``, they are picked from its
+            kind's: "partition:bridge" gets the ``Bridge`` of "partition".
     """
 
     summary: str
@@ -171,14 +173,14 @@ def templates_of(
     if factory is not None:
         return [template for template in factory(nodes) if _fits(template, nodes)]
 
-    kind = without_variant(name)
-    # Take the kind's templates whose faults bear this variant's name. The faults of a kind's only
-    # usual variant bear the name of the kind instead: "kill" for "kill:once".
-    return [
-        template
-        for template in templates_of(kind, nodes, kinds)
-        if names_in([template]) in ((name,), (kind,))
-    ]
+    templates = templates_of(without_variant(name), nodes, kinds)
+    return [template for template in templates if _belongs_to_variant(template, name)]
+
+
+def _belongs_to_variant(template: FaultTemplate, variant: str) -> bool:
+    names = names_in([template])
+    # The faults of a kind's only usual variant bear the name of the kind: "kill" for "kill:once".
+    return len(names) == 1 and names[0] in (variant, without_variant(variant))
 
 
 def _fits(template: FaultTemplate, nodes: Sequence[NodeId]) -> bool:
@@ -202,8 +204,8 @@ def with_variants(name: str) -> list[str]:
 
 
 @cache
-def is_default_variant(name: str) -> bool:
-    """Return whether ``name`` is a variant that its kind alone stands for, among others."""
+def is_usual_variant(name: str) -> bool:
+    """Return whether the kind includes this variant: "kill" has "kill:once", not "kill:loop"."""
     if name not in variants_of(kind := without_variant(name)):
         return False
     first = templates_of(name, SAMPLE_NODES, FAULT_KINDS)[0]
@@ -216,6 +218,7 @@ def unknown_kind_message(name: str, known: Collection[str]) -> str:
     siblings = [other for other in known if other.startswith(f"{without_variant(name)}:")]
     if siblings:
         return not_one_of(name, siblings)
+    # A variant that is typed without its kind resembles no kind, but may resemble a full name.
     if not did_you_mean(name, kinds) and (suggestion := did_you_mean(name, known)):
         return f"{name!r} is unknown; {suggestion}"
     return not_one_of(name, kinds)
@@ -232,7 +235,10 @@ def steps_of(template: FaultTemplate, at_ns: int, duration_ns: int) -> Sequence[
 
 
 def stays_active(template: FaultTemplate, fault: Fault) -> bool:
-    """Return whether the plan decides how long ``fault`` lasts; a series ends its own faults."""
+    """Return whether ``fault`` lasts until the end of its template.
+
+    That is true outside a series, and for the last fault of a series that does not repeat.
+    """
     if not isinstance(template, FaultSeries):
         return True
     return not template.repeats and fault == template.faults[-1]
@@ -259,7 +265,7 @@ def names_in(templates: Iterable[FaultTemplate]) -> tuple[str, ...]:
 def _partitions(nodes: Sequence[NodeId]) -> Sequence[FaultTemplate]:
     shapes: list[Fault] = [Isolate(Leader()), OneWay(Leader(), All()), OneWay(All(), Leader())]
     if len(nodes) >= 3:
-        shapes += [Isolate(Follower()), Bridge(), Halves(), Shun(Minority()), Sieve(0.3)]
+        shapes += [Isolate(Follower()), Bridge(), Halves(), Shun(Minority()), Sieve(chance=0.3)]
     if len(nodes) >= RING_NODES_MIN:
         shapes += [Halves(LeaderSide.MINORITY), Halves(LeaderSide.MAJORITY), MajoritiesRing()]
     return shapes
@@ -341,11 +347,13 @@ _CALL_FAULTS: Final = tuple(
     for fault in get_args(AnyCallFault)
 )
 _CONSTRAINED_ELECTION: Final = FaultSeries(
-    # The first two faults make a follower miss entries, whether it pulls them or the leader pushes
-    # them. It still hears the others, so it has nothing left to learn when it becomes the hub.
+    # Make a follower the only node that can reach a majority, while its log is behind:
+    # 1. Nobody hears the follower, so it cannot pull entries.
+    # 2. It no longer hears the leader, so none are pushed to it.
+    # 3. It becomes the hub, and the leader is isolated.
     faults=(OneWay(Follower(), All()), Shun(Held()), Hub(Held(), isolates_leader=True)),
     period_ns=400 * MS,
-    active_ns=3_000 * MS,  # With usual time-outs, it is a candidate by the time that it is heard.
+    active_ns=3_000 * MS,  # 1 and 2 end when the follower has usually become a candidate.
     repeats=False,
 )
 _RESTARTS: Final = (Terminate(Leader()), Kill(Leader()), Kill(Follower()))
@@ -353,7 +361,7 @@ _CRASHES: Final = tuple(
     # The first crash comes before an ordinary write, because that loses data without a power loss.
     _series(
         [
-            CrashAt(Leader(), CrashMoment.BEFORE_WRITE, count),
+            CrashAt(Leader(), CrashMoment.BEFORE_WRITE, count=count),
             CrashAt(Leader(), CrashMoment.RARE),
             CrashAt(AnyNode(), CrashMoment.RARE),
         ],
@@ -418,7 +426,9 @@ FAULT_KINDS: Final[Mapping[str, FaultKind]] = {
     "slow:throttle": FaultKind(
         "links carry only a few bytes a second",
         fixed_templates(
-            Throttle(Leader(), 20_000), Throttle(AnyNode(), 2_000), Throttle(All(), 50_000)
+            Throttle(Leader(), bytes_per_s=20_000),
+            Throttle(AnyNode(), bytes_per_s=2_000),
+            Throttle(All(), bytes_per_s=50_000),
         ),
     ),
     "lossy": FaultKind(
@@ -442,7 +452,10 @@ FAULT_KINDS: Final[Mapping[str, FaultKind]] = {
     ),
     "connections:limit": FaultKind(
         "links allow only a few connections at a time",
-        fixed_templates(LimitConnections(Leader(), 1), LimitConnections(All(), 2)),
+        fixed_templates(
+            LimitConnections(Leader(), connections_max=1),
+            LimitConnections(All(), connections_max=2),
+        ),
     ),
     "connections:slow-close": FaultKind(
         "nodes die, and their peers learn late that connections ended",
@@ -454,7 +467,7 @@ FAULT_KINDS: Final[Mapping[str, FaultKind]] = {
     ),
     "connections:cut": FaultKind(
         "connections end in the middle of a message",
-        fixed_templates(CutConnections(All()), CutConnections(Leader(), 0.3)),
+        fixed_templates(CutConnections(All()), CutConnections(Leader(), probability=0.3)),
     ),
     "calls": FaultKind("single remote procedure calls go wrong", fixed_templates(*_CALL_FAULTS)),
     **{
@@ -530,8 +543,8 @@ FAULT_KINDS: Final[Mapping[str, FaultKind]] = {
             ClockBump(Leader(), 10 * SECOND),
             ClockBump(AnyNode(), -2 * SECOND),
             ClockBump(AnyNode(), 500 * MS),
-            ClockRate(Leader(), -400_000),
-            ClockRate(AnyNode(), 1_000_000),
+            ClockRate(Leader(), ppm=-400_000),
+            ClockRate(AnyNode(), ppm=1_000_000),
         ),
     ),
     "clock:bump": FaultKind("wall clocks are set forward or back, and run on from there"),

@@ -38,14 +38,17 @@ CRASHES_AT_STEPS: Final = FaultKind(
     FAULT_KINDS["crash"].summary,
     fixed_templates(
         CrashAt(Leader(), CrashMoment.AFTER_SYNC),
-        CrashAt(Leader(), CrashMoment.SEND, 2),
-        CrashAt(AnyNode(), CrashMoment.BEFORE_SYNC, 3),
-        CrashAt(Follower(), CrashMoment.AFTER_SYNC, 2),
-        CrashAt(AnyNode(), CrashMoment.ANY, 25),
+        CrashAt(Leader(), CrashMoment.SEND, count=2),
+        CrashAt(AnyNode(), CrashMoment.BEFORE_SYNC, count=3),
+        CrashAt(Follower(), CrashMoment.AFTER_SYNC, count=2),
+        CrashAt(AnyNode(), CrashMoment.ANY, count=25),
         CrashAt(AnyNode(), CrashMoment.AFTER_RENAME),
     ),
 )
-"""Simulated nodes can also crash between two messages."""
+"""Replaces the stock kind "crash", whose moments are system calls.
+
+A simulated node crashes at steps of its host, such as between two sends.  The counts are guesses.
+"""
 
 _SMALL_SKEWS: Final = FaultKind(
     FAULT_KINDS["clock:skew"].summary,
@@ -55,7 +58,11 @@ _SMALL_SKEWS: Final = FaultKind(
         ClockSkew(Minority(), 500 * MS),
     ),
 )
-"""A simulated node's only clock stands still instead of going back, so an hour would never end."""
+"""Replaces the stock kind, which skews clocks by up to an hour.  The offsets are guesses.
+
+A simulated clock never goes back: it stands still until the true time has caught up.  Undoing a
+skew of an hour would thus stop the node's timers for the rest of the run.
+"""
 
 SIMULATOR_CATALOGUE: Final = Catalogue(
     kinds={**FAULT_KINDS, "crash": CRASHES_AT_STEPS, "clock:skew": _SMALL_SKEWS},

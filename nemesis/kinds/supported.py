@@ -1,9 +1,9 @@
 """Derive the faults that a system supports from what its class can do.
 
 A fault has *requirements* of three sorts: capabilities such as ``Capability.KILL``, its own classes
-such as ``LinkFault``, and the class of its link condition such as ``Lossy``. The tables here have
-these as keys, which is why the keys are typed ``object``. A fault is unsupported if the system
-lacks one of its requirements, or if this machine forbids the mechanism that injects it.
+such as ``LinkFault``, and the class of its link condition such as ``Lossy``.  A fault is
+unsupported if the system lacks one of its requirements, or if this machine forbids the mechanism
+that injects it.
 """
 
 from __future__ import annotations
@@ -12,7 +12,7 @@ import inspect
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass
 from functools import cache, partial
-from typing import Final
+from typing import Final, TypeAlias
 
 from hearsay.base.errors import BadInput
 from hearsay.base.units import SECOND
@@ -55,6 +55,8 @@ from hearsay.system_under_test.interface.definition import MEMBERS
 from hearsay.system_under_test.interface.maelstrom_network import MaelstromNetwork
 from hearsay.system_under_test.interface.system import System, knows_leader, overrides
 
+_Requirement: TypeAlias = Capability | type
+
 _OPT_IN: Final = frozenset(
     {Capability.CLOCK, Capability.DAMAGE, Capability.POWER, Capability.DISK, Capability.CRASH}
 )
@@ -62,6 +64,9 @@ _OPT_IN: Final = frozenset(
 
 Hearsay's mechanisms for them damage files blindly, or change how a program runs.
 """
+
+_NEED_OWN_PROCESSES: Final = (Capability.TERMINATE, Capability.UPGRADE, *_OPT_IN)
+"""What Hearsay can do only to processes that it has started."""
 
 _RESERVED_NAMES: Final = frozenset({*FAULT_KINDS, ALL, "none", "custom", "heal-all"})
 """Checkers and reports know a fault by its name alone, so a stock name has only one meaning."""
@@ -86,7 +91,7 @@ SUPERVISOR: Final = Mechanism("a supervisor of system calls", trial.unsupported_
 _METHODS: Final = Mechanism("the system's methods")
 
 _REPEAT_NS: Final = 2 * SECOND
-"""The time between two faults that happen at once, while it is their kind's turn."""
+"""A system's own fault that has nothing to undo is repeated at this interval; a guess."""
 
 
 def catalogue_of(system: System) -> Catalogue:
@@ -96,34 +101,39 @@ def catalogue_of(system: System) -> Catalogue:
         BadInput: One of its own faults has a name that is taken, or an unknown target.
     """
     missing = _missing_requirements(system)
-    table = _mechanisms(system)
+    mechanisms = _mechanisms(system)
 
-    def mechanism(fault: Fault) -> Mechanism:
-        return next((table[need] for need in table if need in _requirements(fault)), _METHODS)
+    def mechanism_of(fault: Fault) -> Mechanism:
+        required = _requirements(fault)
+        return next((mechanisms[key] for key in mechanisms if key in required), _METHODS)
 
     @cache
     def machine_reason(chosen: Mechanism) -> str | None:
         return chosen.unsupported_reason()
 
     def system_reason(fault: Fault) -> str | None:
-        reason = next((missing[need] for need in _requirements(fault) if need in missing), None)
+        reason = next((missing[key] for key in _requirements(fault) if key in missing), None)
         if reason is None and isinstance(fault, CrashAt):
             reason = fault.unsupported_reason(at_syscalls=True)
         return f"{type(system).__name__} {reason}" if reason else None
+
+    def unsupported_reason(fault: Fault) -> str | None:
+        return system_reason(fault) or machine_reason(mechanism_of(fault))
+
+    def is_forbidden(fault: Fault) -> bool:
+        return not system_reason(fault) and bool(machine_reason(mechanism_of(fault)))
 
     methods = fault_methods(system)
     catalogue = Catalogue(
         kinds={**FAULT_KINDS, **_own_kinds(system, methods)},
         roles=tuple(system.roles),
-        unsupported_reason=lambda fault: system_reason(fault) or machine_reason(mechanism(fault)),
-        is_forbidden=lambda fault: (
-            not system_reason(fault) and bool(machine_reason(mechanism(fault)))
-        ),
+        unsupported_reason=unsupported_reason,
+        is_forbidden=is_forbidden,
         is_default=partial(_is_default, system),
         reports_leader=knows_leader(system),
         unsupported_triggers=_unsupported_triggers(system),
         log_events=tuple(system.logs.events),
-        mechanism=lambda fault: mechanism(fault).name,
+        mechanism=lambda fault: mechanism_of(fault).name,
         tolerates=partial(_tolerates_damage, system),
         allows_noop_partitions=isinstance(system.messages, MaelstromNetwork),
     )
@@ -164,8 +174,8 @@ def _check_fault_method(name: str, method: FaultMethod, catalogue: Catalogue) ->
         raise BadInput(f"{where}: {': '.join(error)}")
 
 
-def _mechanisms(system: System) -> Mapping[object, Mechanism]:
-    """Return the mechanism for each need of a fault; the first entry that a fault needs counts."""
+def _mechanisms(system: System) -> Mapping[_Requirement, Mechanism]:
+    """Return the mechanism for each requirement; the first entry that a fault has counts."""
     signals, switch = Mechanism("signals"), Mechanism("a packet switch")
     transport = Mechanism(
         "a router" if isinstance(system.messages, MaelstromNetwork) else "proxies"
@@ -185,13 +195,13 @@ def _mechanisms(system: System) -> Mapping[object, Mechanism]:
     }
 
 
-def _missing_requirements(system: System) -> Mapping[object, str]:
+def _missing_requirements(system: System) -> Mapping[_Requirement, str]:
     """Return why ``system`` lacks each capability, class of faults or condition that it lacks."""
     return {**_missing_capabilities(system), **_missing_link_support(system)}
 
 
-def _missing_capabilities(system: System) -> dict[object, str]:
-    missing: dict[object, str] = {}
+def _missing_capabilities(system: System) -> dict[_Requirement, str]:
+    missing: dict[_Requirement, str] = {}
     methods: dict[Capability, tuple[str, ...]] = {
         Capability.MEMBERSHIP: ("add_node", "remove_node"),
         Capability.TRANSFER: ("transfer_leadership",),
@@ -203,8 +213,7 @@ def _missing_capabilities(system: System) -> dict[object, str]:
 
     if not overrides(system, "command"):
         # Hearsay has no processes to work on, so it can only call the system's methods.
-        local = (Capability.TERMINATE, Capability.UPGRADE, *_OPT_IN)
-        missing |= dict.fromkeys(local, "runs outside Hearsay")
+        missing |= dict.fromkeys(_NEED_OWN_PROCESSES, "runs outside Hearsay")
         methods |= {Capability.KILL: ("kill", "start"), Capability.PAUSE: ("pause", "resume")}
     for capability, names in methods.items():
         if not all(overrides(system, name) for name in names):
@@ -212,8 +221,8 @@ def _missing_capabilities(system: System) -> dict[object, str]:
     return missing
 
 
-def _missing_link_support(system: System) -> dict[object, str]:
-    missing: dict[object, str] = {}
+def _missing_link_support(system: System) -> dict[_Requirement, str]:
+    missing: dict[_Requirement, str] = {}
     if isinstance(system.messages, MaelstromNetwork):
         missing |= dict.fromkeys((ResetConnections, *NEED_CONNECTIONS), NO_CONNECTIONS)
     elif uses_hosts(system):
@@ -247,7 +256,7 @@ def _unsupported_triggers(system: System) -> Mapping[type[Trigger], str]:
     return unsupported
 
 
-def _requirements(fault: Fault) -> tuple[object, ...]:
+def _requirements(fault: Fault) -> tuple[_Requirement, ...]:
     """Return the capabilities that ``fault`` needs, its classes, and that of its condition."""
     if isinstance(fault, HealAll):
         return ()

@@ -13,7 +13,7 @@ from hearsay.checker.interface.base import Budget
 from hearsay.checker.verdicts.verdict import Valid
 from hearsay.histories.cluster.event import FaultBegan, FaultEnded
 from hearsay.nemesis.faults.network import FlappingPartition, LinkConditionFault
-from hearsay.nemesis.kinds.kinds import faults_of, is_default_variant
+from hearsay.nemesis.kinds.kinds import faults_of, is_usual_variant
 from hearsay.options.options import RunOptions
 from hearsay.planning.faults import plan_faults
 from hearsay.system_under_test.gossip_raft.simulation.cluster import ClusterOptions
@@ -22,7 +22,7 @@ from tests.tiers import full_after
 ON_LINKS = [
     kind
     for kind, forms in SIMULATED_FAULTS.supported().items()
-    if (not is_default_variant(kind) or kind.startswith("calls:"))
+    if (not is_usual_variant(kind) or kind.startswith("calls:"))
     and any(isinstance(fault, LinkConditionFault | FlappingPartition) for fault in faults_of(forms))
 ]
 

@@ -19,7 +19,7 @@ from hearsay.checker.verdicts.verdict import Invalid, Verdict
 from hearsay.nemesis.kinds.kinds import (
     FAULT_KINDS,
     SAMPLE_NODES,
-    is_default_variant,
+    is_usual_variant,
     names_in,
     templates_of,
     unknown_kind_message,
@@ -281,9 +281,7 @@ def _fault_aliases(fault: str, requested: Collection[str]) -> Iterator[str]:
     yield fault
     yield from _UNIQUE_FAULTS & {without_variant(fault)}  # "disk" for "disk:full".
     # Its kind, and variants such as "kill:once" that a kind alone stands for.
-    yield from (
-        kind for kind in kinds if kind == without_variant(fault) or is_default_variant(kind)
-    )
+    yield from (kind for kind in kinds if kind == without_variant(fault) or is_usual_variant(kind))
 
     # A journal does not say that a kill is part of "kill:loop".  It counts as one under --faults
     # kill:loop, but not under --faults kill,kill:loop, where it may be either.

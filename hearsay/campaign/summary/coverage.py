@@ -15,7 +15,7 @@ from hearsay.campaign.sampling.startup import StartupTracker
 from hearsay.campaign.sampling.values import FAULTS, RATE, WORKLOAD, Choices, OptionValue, pairs_in
 from hearsay.campaign.task import Task
 from hearsay.checker.metrics.impact import Impact
-from hearsay.nemesis.kinds.kinds import is_default_variant, without_variant
+from hearsay.nemesis.kinds.kinds import is_usual_variant, without_variant
 from hearsay.options.parsing import system_in
 from hearsay.options.system_table import BUILT_IN
 
@@ -189,7 +189,7 @@ def _has_injected(result: TaskResult, kind: str, journal_names: Collection[str])
         return True
     # A journal calls the faults of "kill:all" just "kill", so the run must have requested them.
     is_requested = kind in result.requested_faults or (
-        is_default_variant(kind) and without_variant(kind) in result.requested_faults
+        is_usual_variant(kind) and without_variant(kind) in result.requested_faults
     )
     return is_requested and any(name in journal_names for name in result.faults)
 

@@ -18,7 +18,7 @@ from hearsay.nemesis.kinds.catalogue import Catalogue
 from hearsay.nemesis.kinds.kinds import (
     SAMPLE_NODES,
     faults_of,
-    is_default_variant,
+    is_usual_variant,
     unknown_kind_message,
     variants_of,
     without_variant,
@@ -103,7 +103,7 @@ def _fault_infos(catalogue: Catalogue, nodes: Sequence[NodeId]) -> dict[str, _Fa
             infos[kind] = _FaultInfo(kind=kind, summary=entry.summary, works=False, why_not=reason)
             continue
         # "kill" stands for its default variants.
-        listed_as = without_variant(kind) if is_default_variant(kind) else kind
+        listed_as = without_variant(kind) if is_usual_variant(kind) else kind
         infos[kind] = _FaultInfo(
             kind=kind,
             summary=entry.summary,
@@ -147,7 +147,7 @@ def _overview(info: _FaultInfo) -> str:
 
 
 def _starred(variant: str) -> str:
-    return variant + ("*" if is_default_variant(variant) else "")
+    return variant + ("*" if is_usual_variant(variant) else "")
 
 
 def _print_details(info: _FaultInfo, variants: Sequence[_FaultInfo]) -> None:

@@ -16,7 +16,7 @@ from hearsay.nemesis.faults.target import All, Leader, Named
 from hearsay.nemesis.kinds.kinds import (
     FAULT_KINDS,
     KINDS,
-    is_default_variant,
+    is_usual_variant,
     templates_of,
     variants_of,
 )
@@ -171,7 +171,7 @@ def test_an_unknown_kind_is_refused_with_those_known() -> None:
 def test_a_kind_alone_chooses_among_its_usual_variants() -> None:
     usual = {
         kind: " ".join(
-            name.partition(":")[2] for name in filter(is_default_variant, variants_of(kind))
+            name.partition(":")[2] for name in filter(is_usual_variant, variants_of(kind))
         )
         for kind in KINDS
     }
