@@ -16,7 +16,7 @@ from hearsay.base.errors import BadField
 from hearsay.base.units import MS, Nanos
 
 DELAY_MAX_NS: Final = Nanos(500 * MS)
-"""The longest delay of a straggling message, and by default of a delayed call."""
+"""The longest delay of a straggling message, and by default of a delayed call; a guess."""
 UNAVAILABLE: Final = 14
 """The gRPC status code with which calls fail by default."""
 

@@ -27,7 +27,7 @@ from hearsay.nemesis.links.link_state import LinkCounts, LinkState
 UNIDENTIFIED: Final = "an unidentified caller"
 """The source of a connection that was closed before a proxy could find out who had opened it."""
 IN_FLIGHT_MAX_S: Final = 0.5
-"""A paused node's earlier messages may still arrive for this many seconds after the pause."""
+"""A paused node's earlier messages may still arrive this long after the pause; a guess."""
 
 
 @dataclass(slots=True, kw_only=True, eq=False)

@@ -28,11 +28,15 @@ from hearsay.nemesis.links.conditions import (
 )
 from hearsay.nemesis.links.sampling import RandomFloat, sample_latency_ns
 
+# These numbers are guesses, and so is the squaring that skews the random choices below.
 BUFFER_MAX_BYTES: Final = 256 * 1024
+"""One direction of a connection buffers this much before its sender must wait."""
 READ_MAX_BYTES: Final = 128 * 1024
+"""The most bytes of one read."""
 _CHUNKS_PER_S: Final = 50
 """A throttled link passes data in pieces, sized so that this many pass per second."""
 _CHUNK_MIN_BYTES: Final = 512
+"""The smallest such piece, however slow the link is."""
 _SPLITS_MAX: Final = 6
 """A message is split at no more than this many places, and mostly at few."""
 
@@ -109,8 +113,9 @@ class LinkState:
     connections that B opened. Both pass through this state, so cutting it stops all traffic from A
     to B, and none from B to A.
 
-    ``is_passthrough`` is true if the link passes bytes as they come. ``last_sent_s`` is the event
-    loop's time at which A last sent anything while ``is_passthrough`` was true.
+    ``is_passthrough`` is true if no condition acts on raw bytes; conditions on calls and closes may
+    still be active.  ``last_sent_s`` is when A was last known to send, by the event loop's clock;
+    see ``LinkLayer.was_silent``.
     """
 
     __slots__ = (
@@ -213,14 +218,15 @@ class LinkState:
                 assert_never(condition)
 
     @property
-    def may_delay(self) -> bool:
-        """Whether a condition may hold traffic back.  Until none does, what is held stays held."""
+    def affects_traffic(self) -> bool:
+        """Whether any condition drops, delays or splits traffic.  If not, held data is released."""
         return not self.is_passthrough or bool(self.call_conditions or self.slow_close_s)
 
-    def chunk_ends(self, size_bytes: int) -> list[int]:
-        """Return where each piece of a message of ``size_bytes`` bytes ends.
+    def sample_piece_ends(self, size_bytes: int) -> list[int]:
+        """Decide how a message of ``size_bytes`` bytes arrives, and count that.
 
-        If the last ends before the message does, the connection must end there.
+        For 100 bytes, [100] is whole, and [40, 100] is in two pieces.  [40] is cut short, after
+        which the caller must end the connection.
         """
         if size_bytes < 2:
             return [size_bytes]
@@ -237,19 +243,19 @@ class LinkState:
         """Choose an offset in a message; often near its end, where the rest may still parse."""
         return size_bytes - 1 - int((size_bytes - 1) * self.rand() ** 2)
 
-    def delay_s(self, size_bytes: int, now_s: float) -> float:
-        """Return how many seconds to hold back ``size_bytes`` bytes that arrive now."""
+    def reserve_delay_s(self, size_bytes: int, now_s: float) -> float:
+        """Book bytes that arrive now on the link; return for how many seconds to hold them back."""
         delay_s = sum(sample_latency_ns(slow, self.rand) for slow in self._slow) / 1e9
         if self.bytes_per_s:
             self._free_at_s = max(now_s, self._free_at_s) + size_bytes / self.bytes_per_s
             delay_s += self._free_at_s - now_s
         return delay_s
 
-    def close_delay_s(self, now_s: float) -> float:
+    def reserve_close_delay_s(self, now_s: float) -> float:
         """Return for how many seconds to hide from the receiver that the sender has just closed."""
         if self.slow_close_s:
             self.counts.closes_delayed += 1
-        return self.delay_s(0, now_s) + self.slow_close_s
+        return self.reserve_delay_s(0, now_s) + self.slow_close_s
 
     @property
     def snapshot(self) -> LinkCounts:

@@ -32,7 +32,7 @@ from hearsay.system_under_test.nodes.nodes import Nodes
 from hearsay.system_under_test.nodes.user_code.guarded import GuardedSystem
 
 SCAN_INTERVAL_S: Final = 1.0
-"""A scan for bypasses reads all processes and sockets, so its result is used for this long."""
+"""A scan for bypasses reads all processes and sockets, so it is reused for this long; a guess."""
 
 
 class Links:
@@ -98,11 +98,11 @@ class Links:
             await self._bypasses.scan_for_any_contact()
 
     def describe_bypass(self) -> str:
-        """Say which nodes have talked past the proxies; return "" if none has, or they may."""
-        if self._firewall.can_cut:
+        """Say which nodes have talked past the proxies; return "" if none has."""
+        if self._firewall.can_cut:  # The system cuts its own links, so a bypass does no harm.
             return ""
-        if self._bypasses.ever_direct:
-            return _describe_bypass(self._bypasses.ever_direct)
+        if self._bypasses.ever_bypassed:
+            return _describe_bypass(self._bypasses.ever_bypassed)
         # A datagram needs no connection, so nothing shows who sends to such a socket.
         if self._bypasses.udp_listeners and not self.has_peer_traffic:
             return (
@@ -113,7 +113,9 @@ class Links:
 
     def is_client_quorum(self) -> bool:
         """Return whether each client reaches all nodes, and those have never talked."""
-        return self._has_smart_clients and not (self.has_peer_traffic or self.describe_bypass())
+        if not self._has_smart_clients or self.has_peer_traffic:
+            return False
+        return self.describe_bypass() == ""  # Nor have they talked past the proxies.
 
     def is_cut_off_from_quorum(self, node: str) -> bool:
         """Return whether the clients run the quorum, and cannot reach ``node`` at present."""
@@ -154,7 +156,7 @@ class _Firewall:
         self._nodes = nodes
         self._rules: list[_Rule] = []
         self._cut_links: set[Link] = set()
-        self._flap_tasks: dict[int, asyncio.Task[None]] = {}
+        self._flappers_by_period: dict[int, asyncio.Task[None]] = {}
         self._lock = asyncio.Lock()
 
     def handles(self, links: Collection[Link], condition: Condition) -> bool:
@@ -163,8 +165,8 @@ class _Firewall:
     async def impose(self, links: Collection[Link], condition: Condition) -> None:
         cuts_now = not isinstance(condition, Flapping) or condition.cuts_in(0)
         self._rules.append(_Rule(frozenset(links), condition, cuts_now))
-        if isinstance(condition, Flapping) and condition.period_ns not in self._flap_tasks:
-            self._flap_tasks[condition.period_ns] = spawn(self._flap(condition.period_ns))
+        if isinstance(condition, Flapping) and condition.period_ns not in self._flappers_by_period:
+            self._flappers_by_period[condition.period_ns] = spawn(self._flap(condition.period_ns))
         await self._enforce()
 
     async def lift(self, links: Collection[Link], condition: Condition) -> Evidence:
@@ -178,8 +180,8 @@ class _Firewall:
     async def heal(self) -> None:
         self._rules.clear()
         await self._enforce()
-        while self._flap_tasks:
-            self._flap_tasks.popitem()[1].cancel()
+        while self._flappers_by_period:
+            self._flappers_by_period.popitem()[1].cancel()
 
     async def _flap(self, period_ns: int) -> None:
         """Let all conditions with this period take their turns, by one clock."""
@@ -194,18 +196,18 @@ class _Firewall:
         async with self._lock:
             wanted = {link for rule in self._rules if rule.cuts_now for link in rule.links}
             nodes = {node.name: node for node in self._nodes()}
-            method = "heal"
+            failing_method = "heal"  # The one to blame for an error.
             try:
                 if self._cut_links - wanted:
                     # Some link must be restored, and ``heal`` can only restore all of them.
-                    await self._guarded.control(method)
+                    await self._guarded.control("heal")
                     self._cut_links.clear()
-                method = "cut"
+                failing_method = "cut"
                 for link in sorted(wanted - self._cut_links):
                     self._cut_links.add(link)  # Beforehand: a cut that fails may be half done.
-                    await self._guarded.control(method, nodes[link.source], nodes[link.target])
+                    await self._guarded.control("cut", nodes[link.source], nodes[link.target])
             except UserCodeFailed as error:
-                self._guarded.report_fatal_user_error(f"{method}(): {error.__cause__}")
+                self._guarded.report_fatal_user_error(f"{failing_method}(): {error.__cause__}")
 
 
 class _BypassDetector:
@@ -217,44 +219,45 @@ class _BypassDetector:
 
     def __init__(self, root_pids: Callable[[], Mapping[str, int]]) -> None:
         """Store ``root_pids``, a callback that maps each running node to its top process's PID."""
-        self.ever_direct: Final[set[Link]] = set()
+        self.ever_bypassed: Final[set[Link]] = set()
         self.udp_listeners: Final[set[str]] = set()
         self._root_pids = root_pids
-        self._seen: dict[tuple[frozenset[Link], Condition], set[Link]] = {}
+        self._bypassed_by_fault: dict[tuple[frozenset[Link], Condition], set[Link]] = {}
         """For each active condition and its links, those of the links that were bypassed."""
-        self._direct: set[Link] = set()
-        self._is_outdated: Callable[[], bool] = lambda: True
+        self._bypassed_at_last_scan: set[Link] = set()
+        self._last_scan_expired: Callable[[], bool] = lambda: True
 
     def begin(self, links: Collection[Link], condition: Condition) -> None:
-        self._seen.setdefault((frozenset(links), condition), set())
+        self._bypassed_by_fault.setdefault((frozenset(links), condition), set())
 
     async def scan(self) -> None:
         """Look at the sockets of the nodes, if any condition is active."""
-        if not self._seen:
+        if not self._bypassed_by_fault:
             return
-        if self._is_outdated():
-            self._direct = await self._find_direct_links()
-            self._is_outdated = loop_deadline(SCAN_INTERVAL_S)
-        for (links, _), seen in self._seen.items():
-            seen.update(links & self._direct)
+        if self._last_scan_expired():
+            self._bypassed_at_last_scan = await self._record_bypasses()
+            self._last_scan_expired = loop_deadline(SCAN_INTERVAL_S)
+        for (links, _), seen in self._bypassed_by_fault.items():
+            seen.update(links & self._bypassed_at_last_scan)
 
     async def scan_for_any_contact(self) -> None:
         """Look for any sign that nodes talk past the proxies, whatever conditions are active."""
-        await self._find_direct_links()
+        await self._record_bypasses()
         if len(root_pids := self._root_pids()) > 1:
             self.udp_listeners.update(await asyncio.to_thread(udp_listeners, root_pids))
 
-    async def _find_direct_links(self) -> set[Link]:
+    async def _record_bypasses(self) -> set[Link]:
+        """Add the links that are bypassed now to ``ever_bypassed``, and return them."""
         root_pids = self._root_pids()
         pairs = await asyncio.to_thread(connected_pairs, root_pids) if len(root_pids) > 1 else ()
         direct = {Link(*pair) for pair in pairs}
-        self.ever_direct.update(direct)
+        self.ever_bypassed.update(direct)
         return direct
 
     async def end(self, links: Collection[Link], condition: Condition) -> Evidence | None:
         """Look a last time; return why the condition does not count, or ``None`` if it does."""
         await self.scan()
-        seen = self._seen.pop((frozenset(links), condition), ())
+        seen = self._bypassed_by_fault.pop((frozenset(links), condition), ())
         return Evidence(_describe_bypass(seen), effect=False) if seen else None
 
 

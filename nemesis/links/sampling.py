@@ -17,9 +17,11 @@ from hearsay.nemesis.links.conditions import (
     Slow,
 )
 
+# These numbers are guesses.
 JITTER_FACTOR_MAX: Final = 100.0
 """The cap on exponential and Pareto delays: they add at most this many times the jitter."""
 PARETO_SHAPE: Final = 2.0
+"""The smaller this is, the more often a Pareto delay is very long."""
 REORDER_MAX_NS: Final = Nanos(1_000 * MS)
 """The longest time for which a call is held back, waiting for the next one to overtake it."""
 

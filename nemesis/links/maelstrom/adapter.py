@@ -21,7 +21,9 @@ from hearsay.nemesis.links.maelstrom.router import BadMessage, Message, Router, 
 from hearsay.nemesis.links.proxy.connection import Address
 from hearsay.system_under_test.programs.processes.child import ChildProcess
 
+# Both times are guesses.
 HANDSHAKE_TIMEOUT_S: Final = 10.0
+"""A node that has not completed its handshake after this long is ended."""
 HANDSHAKE_TIMEOUT_PER_NODE_S: Final = 0.3
 """What each node adds to that time: all of them start at once, and share the processors."""
 
@@ -57,7 +59,7 @@ class StdioAdapter:
         It is ``None`` once messages no longer wait: the node has spoken, or has ended.
         """
         self._handshake_client = ""
-        self._handshake_step = 0
+        self._answered_count = 0
         self._timer: asyncio.TimerHandle | None = None
         self._listener: socket.socket | None = None
         self._clients: set[LineStream] = set()
@@ -71,13 +73,14 @@ class StdioAdapter:
         """Yield the stdin and stdout for the next start of ``process``, and greet it there."""
         if self._stream is not None:
             self.close()
-            self._backlog = []
-        (stdin, sink), (source, stdout) = os.pipe(), os.pipe()
+            self._backlog = []  # This is a restart, so messages must wait again.
+        stdin, to_node = os.pipe()
+        from_node, stdout = os.pipe()
         self._process = process
-        self._stream = LineStream(source, sink, self._on_line, self._on_close)
+        self._stream = LineStream(from_node, to_node, self._on_line, self._on_close)
         # This client needs only a name: ``_on_line`` takes its replies before they reach an inbox.
         self._handshake_client = self._router.add_client(lambda _: False)
-        self._handshake_step = 0
+        self._answered_count = 0
         self._send_handshake()
         self._timer = self._loop.call_later(self._handshake_timeout_s, self._on_handshake_timeout)
         try:
@@ -111,7 +114,8 @@ class StdioAdapter:
                 self._router.send(self._name, message)
         except BadMessage as problem:
             # The Antithesis SDK for Python prints its banner on stdout, and then an empty line.
-            if not is_sdk_banner((line or previous).decode(errors="replace")):
+            last_text = line or previous
+            if not is_sdk_banner(last_text.decode(errors="replace")):
                 self._reject(str(problem))
             return
 
@@ -128,22 +132,26 @@ class StdioAdapter:
         for waiting in backlog or ():
             self._write(waiting)
 
+    @property
+    def _is_handshake_done(self) -> bool:
+        return self._answered_count == len(self._handshake)
+
     def _send_handshake(self) -> None:
-        msg_id = self._handshake_step + 1
+        msg_id = self._answered_count + 1
         request = message_of(
             self._handshake_client,
             self._name,
-            {**self._handshake[self._handshake_step], "msg_id": msg_id},
+            {**self._handshake[self._answered_count], "msg_id": msg_id},
         )
         self._router.record_direct(self._handshake_client, request)
         self._write(request)
 
     def _on_handshake_reply(self, message: Message) -> None:
         """Go on after a reply in the handshake; raise ``BadMessage`` if it is the wrong one."""
-        if self._handshake_step == len(self._handshake):
+        if self._is_handshake_done:
             return
-        request_type = self._handshake[self._handshake_step]["type"]
-        msg_id = self._handshake_step + 1
+        request_type = self._handshake[self._answered_count]["type"]
+        msg_id = self._answered_count + 1
         answer: dict[str, Any] = {}
         with suppress(ValueError):
             answer = message.fields
@@ -156,8 +164,8 @@ class StdioAdapter:
                 f" answered {quote(bytes(message.body))}"
             )
 
-        self._handshake_step = msg_id
-        if msg_id < len(self._handshake):
+        self._answered_count += 1
+        if not self._is_handshake_done:
             self._send_handshake()
         else:
             self._listener = socket.create_server(self._address)
@@ -171,9 +179,9 @@ class StdioAdapter:
             self._timer = self._loop.call_later(
                 self._handshake_timeout_s, self._on_handshake_timeout
             )
-        elif self._handshake_step < len(self._handshake):
+        elif not self._is_handshake_done:
             self._reject(
-                f"did not answer {self._handshake[self._handshake_step]['type']} within"
+                f"did not answer {self._handshake[self._answered_count]['type']} within"
                 f" {self._handshake_timeout_s:.0f} s;"
                 " it must print its answer on stdout as one line,"
                 " with the request's src as dest, and flush"
@@ -190,11 +198,12 @@ class StdioAdapter:
         except (BlockingIOError, ConnectionError):
             return
         connection.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
-        name = ""
+        name: str | None = None
 
         def on_request(body: bytes) -> None:
             nonlocal name  # A probe of the port never asks, and so uses up no name.
-            name = name or self._router.add_client(lambda answer: stream.send(bytes(answer.body)))
+            if name is None:
+                name = self._router.add_client(lambda answer: stream.send(bytes(answer.body)))
             self._router.send(name, Message(name, self._name, msgspec.Raw(body)))
 
         sink = os.dup(connection.fileno())

@@ -7,9 +7,11 @@ import os
 from collections.abc import Callable
 from typing import Final
 
+# Both sizes are guesses.
 BUFFER_MAX_BYTES: Final = 64 * 1024 * 1024
 """The most bytes that wait for a reader; a longer line is also handed on in pieces."""
 _READ_MAX_BYTES: Final = 64 * 1024
+"""The most bytes of one read."""
 
 
 class LineStream:

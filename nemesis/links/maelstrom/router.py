@@ -198,7 +198,7 @@ class Router(LinkLayer):
         self, flight: _InFlight, state: LinkState, now_s: float
     ) -> Sequence[_InFlight]:
         """Return what the conditions of its link leave of ``flight``."""
-        if not state.may_delay:
+        if not state.affects_traffic:
             return (flight,)
         action = sample_request_action(state.call_conditions, "", state.rand)
         if state.cut or action.is_lost:
@@ -206,7 +206,7 @@ class Router(LinkLayer):
             self._record_outcome(flight, has_arrived=False)
             return ()
 
-        delay_s = state.delay_s(len(flight.message.body), now_s)
+        delay_s = state.reserve_delay_s(len(flight.message.body), now_s)
         if delay_s > 0:
             state.counts.slowed += 1
         if action.delay_ns > 0:
@@ -286,7 +286,7 @@ class Router(LinkLayer):
     def _end(self, states: Sequence[LinkState], condition: Condition) -> None:
         for state in states:
             state.lift(condition)
-        healed = {state for state in states if not state.may_delay}
+        healed = {state for state in states if not state.affects_traffic}
         self._in_flight = sorted(
             flight._replace(due_s=flight.base_due_s) if flight.link_state in healed else flight
             for flight in self._in_flight

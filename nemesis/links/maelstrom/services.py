@@ -10,18 +10,18 @@ import random
 from collections import Counter, defaultdict, deque
 from collections.abc import Callable, Mapping, MutableMapping
 from itertools import count
-from typing import Any, Final, TypeAlias
+from typing import Any, Final, NamedTuple, TypeAlias
 
 Body: TypeAlias = Mapping[str, Any]
 Service: TypeAlias = Callable[[str, Body], dict[str, Any]]
 """Takes the name of a client and the body of its request; returns the body of the answer."""
-_TimestampedValue: TypeAlias = tuple[float, Any]
 
 NOT_SUPPORTED: Final = 10
 MALFORMED_REQUEST: Final = 12
 KEY_DOES_NOT_EXIST: Final = 20
 PRECONDITION_FAILED: Final = 22
 
+# The numbers below are guesses.
 REPLICAS: Final = 5
 """The number of replicas of ``lww-kv``."""
 SKEW_MAX_TICKS: Final = 5
@@ -82,6 +82,13 @@ class LinearizableStore:
         return execute(self._values, body)
 
 
+class _Version(NamedTuple):
+    """One key from the time ``at`` on, as ``execute`` needs it: {key: value}, or {} if absent."""
+
+    at: int
+    values: dict[str, Any]
+
+
 class SequentialStore:
     """The service ``seq-kv``: a client stays in the past until it changes something.
 
@@ -94,21 +101,22 @@ class SequentialStore:
     """
 
     def __init__(self) -> None:
-        self._versions: defaultdict[str, deque[tuple[int, dict[str, Any]]]] = defaultdict(
-            lambda: deque([(0, {})], maxlen=VERSIONS_MAX)
+        self._versions: defaultdict[str, deque[_Version]] = defaultdict(
+            lambda: deque([_Version(0, {})], maxlen=VERSIONS_MAX)
         )
-        """For each key, the times of its last changes, each with a store of only that key."""
+        """For each key, its latest versions, the oldest first."""
         self._now = 0
         self._seen: Counter[str] = Counter()
         """For each client, the time of the state that it last saw."""
-        self._stale_reads: dict[tuple[str, str], tuple[int, int]] = {}
+        self._stale_streaks: dict[tuple[str, str], tuple[int, int]] = {}
         """For a client and a key: the time of the first stale answer, and how many there were."""
 
     def answer(self, client: str, body: Body) -> dict[str, Any]:
         key = key_of(body)
         versions = self._versions[key]
-        stale_since, stale_count = self._stale_reads.pop((client, key), (0, 0))
-        seen = max(self._seen[client], versions[0][0])  # Older versions are forgotten.
+        # Find the time of the state that the client sees.  Without a streak, the count is 0.
+        stale_since, stale_count = self._stale_streaks.pop((client, key), (0, 0))
+        seen = max(self._seen[client], versions[0].at)  # Older versions are forgotten.
         if stale_count == STALE_ANSWERS_MAX:
             seen = max(seen, stale_since)
 
@@ -121,17 +129,23 @@ class SequentialStore:
         if _differ(values, past):  # It is a write, so it must be done again on the latest state.
             values = dict(latest)
             answer = execute(values, body)
-            seen = self._now = self._now + 1
+            self._now += 1
+            seen = self._now
             if _differ(values, latest):
-                versions.append((seen, values))
+                versions.append(_Version(seen, values))
         elif seen < latest_at:  # The answer is stale.
             # The entry was popped above, so any other answer ends a streak of stale ones.
             if seen < stale_since:  # The client has not caught up since the streak began.
-                self._stale_reads[client, key] = (stale_since, stale_count + 1)
+                self._stale_streaks[client, key] = (stale_since, stale_count + 1)
             else:
-                self._stale_reads[client, key] = (self._now, 1)
+                self._stale_streaks[client, key] = (self._now, 1)
         self._seen[client] = seen
         return answer
+
+
+class _TimestampedValue(NamedTuple):
+    stamp: float
+    value: Any
 
 
 class LastWriteWins:
@@ -151,12 +165,12 @@ class LastWriteWins:
         del client
         replica, source, target = self._rng.choices(self._replicas, k=3)
         key = key_of(body)
-        values = {key: replica[key][1]} if key in replica else {}
+        values = {key: replica[key].value} if key in replica else {}
         answer = execute(values, body)
         if answer["type"] in {"write_ok", "cas_ok"}:
             # The last term breaks ties, or the replicas might never agree.
             stamp = next(self._now) + self._rng.randint(0, SKEW_MAX_TICKS) + self._rng.random()
-            self._keep_latest(replica, key, (stamp, values[key]))
+            self._keep_latest(replica, key, _TimestampedValue(stamp, values[key]))
         for divergent_key in self._divergent_keys & source.keys():
             self._keep_latest(target, divergent_key, source[divergent_key])
         return answer
@@ -164,7 +178,7 @@ class LastWriteWins:
     def _keep_latest(
         self, replica: dict[str, _TimestampedValue], key: str, incoming: _TimestampedValue
     ) -> None:
-        if key not in replica or incoming[0] > replica[key][0]:
+        if key not in replica or incoming.stamp > replica[key].stamp:
             replica[key] = incoming
             self._divergent_keys.add(key)
             if all(other.get(key) is incoming for other in self._replicas):

@@ -24,7 +24,7 @@ from collections import deque
 from collections.abc import Callable
 from enum import Enum
 from itertools import pairwise
-from typing import TypeAlias
+from typing import Final, TypeAlias
 
 from hearsay.nemesis.links.link_state import READ_MAX_BYTES, LinkState
 from hearsay.nemesis.links.proxy.endpoint import Endpoint
@@ -33,6 +33,9 @@ from hearsay.nemesis.links.proxy.http2 import RelayError
 from hearsay.nemesis.links.proxy.lines import LineRelay
 
 Address: TypeAlias = tuple[str, int]
+
+_DUE_NOW: Final = 0.0
+"""The release time of what waits only for room in the socket."""
 
 
 class _CloseKind(Enum):
@@ -45,18 +48,18 @@ class _Pipe:
 
     __slots__ = (
         "_connection",
-        "_ended",
         "_held",
         "_loop",
         "_scratch",
+        "_sender_closed",
         "_sink",
         "_source",
         "_timer",
         "fin_delivered",
         "has_gap",
         "held_bytes",
-        "is_half_open",
         "link_state",
+        "was_made_half_open",
     )
 
     def __init__(
@@ -74,12 +77,12 @@ class _Pipe:
         self._sink = sink
         self._scratch = scratch
         self._held: deque[tuple[float, memoryview | _CloseKind]] = deque()
-        """The data, and then the close, that wait: each with its release time, or 0 if due."""
-        self._ended = False
+        """The data, and then the close, that wait: pairs of (release time, item)."""
+        self._sender_closed = False
         self._timer: asyncio.TimerHandle | None = None
         self.held_bytes = 0
         self.fin_delivered = False
-        self.is_half_open = False
+        self.was_made_half_open = False
         self.has_gap = False
         """True once bytes were lost, after which nothing more may be delivered (rule 3)."""
 
@@ -87,10 +90,9 @@ class _Pipe:
     def drops_data(self) -> bool:
         """Return whether incoming data is dropped: the link is cut or half-open, or has lost some.
 
-        Half-open (``is_half_open``): we closed the receiver's socket, and the sender does not
-        know.
+        Half-open means that we have closed the receiver's socket, and the sender does not know.
         """
-        return self.link_state.cut or self.is_half_open or self.has_gap
+        return self.link_state.cut or self.was_made_half_open or self.has_gap
 
     @property
     def must_be_silent(self) -> bool:
@@ -98,8 +100,8 @@ class _Pipe:
 
         A reset would reveal that the link is cut or half-open, and these faults must be silent.
         """
-        # ``is_half_open`` stays true for good, and ``link_state.half_open`` only during the fault.
-        return self.link_state.cut or (self.is_half_open and self.link_state.half_open)
+        # ``link_state.half_open`` is true only while the fault is active.
+        return self.link_state.cut or (self.was_made_half_open and self.link_state.half_open)
 
     def on_readable(self) -> None:
         """Read at most one buffer from the source, and pass it on."""
@@ -119,40 +121,41 @@ class _Pipe:
                 self.link_state.last_sent_s = self._loop.time()
             self._on_data(scratch[:count])
         else:
-            self.end(_CloseKind.CLOSED)
+            self.on_sender_closed(_CloseKind.CLOSED)
 
     def read_pending(self) -> None:
         """Read from the source socket now, without waiting for the event loop to report data."""
-        if not self._source.closed and self._source.ready and not self._ended:
+        if not self._source.closed and self._source.ready and not self._sender_closed:
             self.on_readable()
 
     def _on_data(self, data: memoryview) -> None:
         if self.drops_data:
-            self.drop(len(data))
+            self.mark_gap(len(data))
         elif self._connection.relay is None:
             self.put(data)
         else:
             self._connection.feed_relay(self, data)
 
-    def drop(self, count: int = 0) -> None:
+    def mark_gap(self, count: int = 0) -> None:
         """Note that a part of the stream is lost: ``count`` bytes, if that is known."""
         self.link_state.counts.bytes_dropped += count
-        self.has_gap = self._connection.damaged = True
+        self.has_gap = True
+        self._connection.damaged = True
 
     def put(self, data: memoryview) -> None:
         """Send ``data`` on; buffer it if a fault delays it or the sink socket cannot take it."""
         state = self.link_state
         if self.drops_data:
-            self.drop(len(data))
+            self.mark_gap(len(data))
             return
         if self._sink.closed:
             return  # Drop the data; the source will be told that the sink has closed.
         if state.is_passthrough:
-            self._forward(data, 0.0)
+            self._forward(data, delay_s=0.0)
             return
 
-        delay_s = state.delay_s(len(data), self._loop.time())
-        ends = state.chunk_ends(len(data))
+        delay_s = state.reserve_delay_s(len(data), self._loop.time())
+        ends = state.sample_piece_ends(len(data))
         if delay_s:
             state.counts.bytes_delayed += len(data)
         for number, (start, end) in enumerate(pairwise((0, *ends))):
@@ -162,7 +165,8 @@ class _Pipe:
             self._connection.abort_endpoint(self._source, _CloseKind.CLOSED)
 
     def _forward(self, data: memoryview, delay_s: float) -> None:
-        if not (delay_s or self._held or self._sink.closed) and self._sink.ready:
+        must_wait = delay_s or self._held
+        if not must_wait and not self._sink.closed and self._sink.ready:
             data = data[self._send(data) :]
         if data and not self._sink.closed:
             self._hold(delay_s, memoryview(bytes(data)))
@@ -183,20 +187,20 @@ class _Pipe:
         return count
 
     def _hold(self, delay_s: float, item: memoryview | _CloseKind) -> None:
-        release_at_s = self._loop.time() + delay_s if delay_s else 0.0
+        release_at_s = self._loop.time() + delay_s if delay_s else _DUE_NOW
         self._held.append((release_at_s, item))
         if isinstance(item, memoryview):
             self.held_bytes += len(item)
         self.flush()
 
-    def end(self, close_kind: _CloseKind) -> None:
+    def on_sender_closed(self, close_kind: _CloseKind) -> None:
         """Record that the sender closed or reset; pass that on once the buffered data is sent."""
-        self._ended = True
+        self._sender_closed = True
         self._source.watch_read(None)
         if self.drops_data:
             self._connection.damaged = True
         elif not self._sink.closed:
-            self._hold(self.link_state.close_delay_s(self._loop.time()), close_kind)
+            self._hold(self.link_state.reserve_close_delay_s(self._loop.time()), close_kind)
 
     def flush(self) -> None:
         """Write buffered data whose delay is over, in order, until the sink socket is full."""
@@ -232,7 +236,7 @@ class _Pipe:
 
     def update_watchers(self) -> None:
         """Register with the event loop for the next possible read, write or timer."""
-        if self._source.ready and not self._ended:
+        if self._source.ready and not self._sender_closed:
             # A full buffer makes the sender wait (rule 5), but data that is dropped needs no room.
             wanted = self.drops_data or self.held_bytes < self.link_state.buffer_max_bytes
             self._source.watch_read(self.on_readable if wanted else None)
@@ -263,19 +267,19 @@ class _Pipe:
         If anything is lost, the connection is marked ``damaged``, and is reset when the fault ends.
         """
         if self._held:
-            self.drop(self.held_bytes)
+            self.mark_gap(self.held_bytes)
         self.clear_buffer()
         self.update_watchers()
 
     def make_half_open(self) -> None:
         """Make the connection half-open: reset the receiver's socket, but not the sender's."""
-        if self._sink.closed or self.is_half_open:
+        if self._sink.closed or self.was_made_half_open:
             return
         self.link_state.counts.connections_half_open += 1
-        self.is_half_open = True
+        self.was_made_half_open = True
         self._connection.damaged = True
         self.drop_held()
-        self.release()
+        self.release()  # This resets the receiver, unless the link is cut.
 
     def clear_buffer(self) -> None:
         """Drop the buffered data, and cancel the timer that would have sent it."""
@@ -285,10 +289,10 @@ class _Pipe:
 
     def release(self) -> None:
         """Deliver what no condition withholds any more: buffered data, or a half-open reset."""
-        if self.is_half_open and not self.link_state.cut:
+        if self.was_made_half_open and not self.link_state.cut:
             self._sink.abort()
-        if not self.link_state.may_delay:
-            self._held = deque((0.0, item) for _, item in self._held)
+        if not self.link_state.affects_traffic:
+            self._held = deque((_DUE_NOW, item) for _, item in self._held)
         self.flush()
 
 
@@ -301,6 +305,7 @@ class Connection:
 
     __slots__ = (
         "_client",
+        "_is_finished",
         "_on_end",
         "_relay_timer",
         "_server",
@@ -321,7 +326,8 @@ class Connection:
         relay: GrpcRelay | LineRelay | None = None,
     ) -> None:
         loop = asyncio.get_running_loop()
-        self._on_end: Callable[[Connection], None] | None = on_end
+        self._on_end = on_end
+        self._is_finished = False
         self.relay = relay
         self._relay_timer: asyncio.TimerHandle | None = None
         self._client = Endpoint(loop, is_connected=True)
@@ -404,15 +410,14 @@ class Connection:
         relay = self.relay
         assert relay is not None
         for pipe, out in ((self.forward, relay.to_server), (self.backward, relay.to_client)):
-            # ``_on_end`` is ``None`` once the connection has ended, which ``put`` itself may cause.
-            if out and self._on_end is not None:
+            if out and not self._is_finished:  # The first ``put`` may finish the connection.
                 data = memoryview(bytes(out))
                 out.clear()
                 pipe.put(data)
         if self._relay_timer is not None:
             self._relay_timer.cancel()
             self._relay_timer = None
-        if self._on_end is not None and (due_s := relay.next_due_s()) is not None:
+        if not self._is_finished and (due_s := relay.next_due_s()) is not None:
             self._relay_timer = asyncio.get_running_loop().call_at(due_s, self._on_relay_timer)
 
     def _on_relay_timer(self) -> None:
@@ -437,13 +442,17 @@ class Connection:
             if pipe.drops_data:
                 relay = self.relay
                 if relay is not None and relay.drop_held(to_server=pipe is self.forward):
-                    pipe.drop()
+                    pipe.mark_gap()
                 pipe.drop_held()
 
     # --- closing ---------------------------------------------------------------------
 
     def abort_endpoint(self, endpoint: Endpoint, close_kind: _CloseKind = _CloseKind.RESET) -> None:
-        """Reset one of the two sockets, and tell the other of this ``close_kind`` if possible."""
+        """Reset one of the two sockets.
+
+        The other gets the data that is still buffered for it, and then a reset or a normal close,
+        as ``close_kind`` says.  During a cut it gets nothing.
+        """
         endpoint.abort()
         if endpoint is self._client:
             outgoing, incoming = self.forward, self.backward
@@ -451,14 +460,14 @@ class Connection:
             outgoing, incoming = self.backward, self.forward
         incoming.clear_buffer()
         incoming.update_watchers()
-        outgoing.end(close_kind)
+        outgoing.on_sender_closed(close_kind)
         if self._client.closed and self._server.closed:
-            self._end()
+            self._finish()
 
     def blackhole(self) -> None:
         """Carry nothing more in either direction, but tell neither end."""
-        self.forward.drop()
-        self.backward.drop()
+        self.forward.mark_gap()
+        self.backward.mark_gap()
         self.drop_held()
 
     def close_if_done(self) -> None:
@@ -466,20 +475,20 @@ class Connection:
         if self.forward.fin_delivered and self.backward.fin_delivered:
             self._client.close()
             self._server.close()
-            self._end()
+            self._finish()
 
     def abort(self) -> None:
         """Reset the connection on both sides."""
         self._client.abort()
         self._server.abort()
-        self._end()
+        self._finish()
 
-    def _end(self) -> None:
+    def _finish(self) -> None:
         self.forward.clear_buffer()
         self.backward.clear_buffer()
         if self._relay_timer is not None:
             self._relay_timer.cancel()
             self._relay_timer = None
-        on_end, self._on_end = self._on_end, None
-        if on_end is not None:
-            on_end(self)
+        if not self._is_finished:
+            self._is_finished = True
+            self._on_end(self)

@@ -9,7 +9,7 @@ from collections.abc import Callable
 from typing import Final
 
 UNSENT_MAX_BYTES: Final = 16384
-"""The limit on unsent bytes in a socket's send buffer (``TCP_NOTSENT_LOWAT``).
+"""The limit on unsent bytes in a socket's send buffer (``TCP_NOTSENT_LOWAT``); a guess.
 
 Cutting a link cannot recall bytes that the operating system has already accepted. Without a limit,
 they could be megabytes. The limit is not exact: the buffer may still take a whole TCP segment, up

@@ -51,6 +51,9 @@ _RESPONSE_HEADERS: Final[tuple[Header, ...]] = (
     (b"content-type", b"application/grpc"),
 )
 _STREAM_ID_MAX: Final = 0x7FFFFFFF
+_NO_CLIENT_STREAM: Final = 0
+"""Stands for the client's stream ID of a duplicate that we injected; no call has this ID."""
+_UNKNOWN_STREAM: Final = (_NO_CLIENT_STREAM, None)
 
 
 @dataclass(slots=True, eq=False)
@@ -64,7 +67,7 @@ class _Call:
     reply: SendQueue
     window: ReceiveWindow
     requests: list[SendQueue] = field(default_factory=list)
-    reply_lost: bool = False
+    ignores_reply: bool = False
     reply_begun: bool = False
     request_ended: bool = False
     reply_ended: bool = False
@@ -100,20 +103,17 @@ class GrpcRelay:
         self.to_client = self._client.out
         self._is_http2: bool | None = None
         """``None`` until the first bytes show the protocol."""
-        self._first_bytes = {True: bytearray(), False: bytearray()}
-        """What the client (``True``) and the server have sent before the protocol was known."""
+        self._first_client_bytes = bytearray()
+        self._first_server_bytes = bytearray()
         self._calls: dict[int, _Call] = {}
         self._server_streams: dict[int, tuple[int, _Call]] = {}
-        """The streams that we opened to the server: stream ID -> (client's stream ID, call).
-
-        The client's stream ID is 0 if the stream carries a duplicate request that we injected.
-        """
+        """The streams that we opened to the server: stream ID -> (client's stream ID, call)."""
         self._last_finished_stream = 0
         """The highest of the client's stream IDs among finished calls; needed to relay GOAWAY."""
         self._got_goaway = False
         """True if the server has sent GOAWAY, so that no more streams may be opened."""
         self._windows: dict[int, ReceiveWindow] = {}
-        self._next_stream = 1
+        self._next_server_stream = 1
         self._delayed: list[_DelayedSend] = []
         self._now_s = 0.0
 
@@ -127,7 +127,7 @@ class GrpcRelay:
         """
         self._now_s = now_s
         if self._is_http2 is None:
-            self._first_bytes[from_client] += data
+            (self._first_client_bytes if from_client else self._first_server_bytes).extend(data)
             self._detect_protocol()
         elif self._is_http2:
             self._receive(data, from_client=from_client)
@@ -136,7 +136,7 @@ class GrpcRelay:
 
     def _detect_protocol(self) -> None:
         """Decide from the first bytes whether this is HTTP/2; if not, pass them on unchanged."""
-        client_bytes, server_bytes = self._first_bytes[True], self._first_bytes[False]
+        client_bytes, server_bytes = self._first_client_bytes, self._first_server_bytes
         may_be_preface = PREFACE.startswith(client_bytes[: len(PREFACE)])
         if not may_be_preface or not _may_be_settings(server_bytes):
             self._is_http2 = False
@@ -222,7 +222,7 @@ class GrpcRelay:
         self._release([delayed for delayed in self._delayed if delayed.is_reordered])
 
     def _release(self, due: list[_DelayedSend]) -> None:
-        for delayed in sorted(due, key=lambda delayed: delayed.due_s):
+        for delayed in due:
             self._delayed.remove(delayed)
         for delayed in sorted(due, key=lambda delayed: delayed.due_s):
             delayed.send()
@@ -269,55 +269,49 @@ class GrpcRelay:
             call = self._open(frame.stream_id, path.rpartition("/")[2])
         for queue in call.requests:
             queue.put(Headers(headers, end))
-        self._end_request(frame.stream_id, call, end)
+        if end:
+            self._end_request(frame.stream_id, call)
 
     def _open(self, stream: int, method: str) -> _Call:
         reply = SendQueue(self._client, stream)
         window = ReceiveWindow(self._client, stream)
         call = self._calls[stream] = _Call(reply, window)
         action = self._request_action(method)
-        call.reply_lost = RpcFaultKind.DROP_REPLY in action.kinds
+        call.ignores_reply = RpcFaultKind.DROP_REPLY in action.kinds
         if action.status:
             self._fail(call, action.status)
         elif not action.is_lost:
-            duplicates = [0] * (action.copies - 1)  # They have no stream of the client's.
+            duplicates = [_NO_CLIENT_STREAM] * (action.copies - 1)
             for client_stream in (stream, *duplicates):
+                queue = SendQueue(self._server)
+                call.requests.append(queue)
                 if action.delay_ns or RpcFaultKind.REORDER in action.kinds:
-                    self._send_later(action, client_stream, call)
+                    self._open_server_stream_later(action, client_stream, call, queue)
                 else:
-                    self._send(client_stream, call)
+                    self._open_server_stream(client_stream, call, queue)
         return call
 
-    def _send(self, client_stream: int, call: _Call, queue: SendQueue | None = None) -> None:
-        """Open a stream to the server for ``call``.
-
-        ``client_stream`` is the client's stream number, or 0 if we are injecting a duplicate
-        request. ``queue`` has the data queued so far, if the request was delayed.
-        """
-        if queue is None:
-            queue = SendQueue(self._server)
-            call.requests.append(queue)
+    def _open_server_stream(self, client_stream: int, call: _Call, queue: SendQueue) -> None:
         if self._got_goaway:
             return  # After GOAWAY, the client knows that this call was not executed, and may retry.
-        stream = self._next_stream
-        self._next_stream += 2
+        stream = self._next_server_stream
+        self._next_server_stream += 2
         self._server_streams[stream] = client_stream, call
         self._windows[stream] = ReceiveWindow(self._server, stream)
         queue.open(stream)
 
-    def _send_later(self, action: FaultAction, client_stream: int, call: _Call) -> None:
-        queue = SendQueue(self._server)
-        call.requests.append(queue)
-
+    def _open_server_stream_later(
+        self, action: FaultAction, client_stream: int, call: _Call, queue: SendQueue
+    ) -> None:
         def send() -> None:
             if queue in call.requests:  # The client did not cancel it meanwhile.
-                self._send(client_stream, call, queue)
+                self._open_server_stream(client_stream, call, queue)
 
         self._hold(action, send)
 
     def _fail(self, call: _Call, status: int) -> None:
         # We answer in the server's place, so nothing else may be sent as this call's reply.
-        call.reply_lost = call.reply_ended = True
+        call.ignores_reply = call.reply_ended = True
         call.reply.put(
             Headers(
                 (
@@ -339,15 +333,14 @@ class GrpcRelay:
         padding = frame.flow_controlled_length - len(frame.data)
         call.window.grant(padding if call.requests else frame.flow_controlled_length)
         for index, queue in enumerate(call.requests):
-            queue.put(Data(frame.data, end, None if index else call.window))
-        self._end_request(frame.stream_id, call, end)
+            queue.put(Data(frame.data, end, call.window if index == 0 else None))
+        if end:
+            self._end_request(frame.stream_id, call)
 
-    def _end_request(self, stream: int, call: _Call, ends_stream: bool) -> None:
-        if not ends_stream:
-            return
+    def _end_request(self, client_stream: int, call: _Call) -> None:
         call.request_ended = True
         if call.reply_ended:
-            self._calls.pop(stream, None)
+            self._calls.pop(client_stream, None)
         # A queue has a stream once it is sent. This request has then overtaken those that wait.
         if any(queue.stream for queue in call.requests):
             self._release_reordered()
@@ -359,7 +352,7 @@ class GrpcRelay:
         code = frame.error_code
         for queue in call.requests:
             queue.reset(code)
-            self._forget(queue.stream)
+            self._forget_server_stream(queue.stream)
         call.requests.clear()
         call.reply.close()
 
@@ -371,8 +364,8 @@ class GrpcRelay:
         Return ``None`` if the stream is unknown, or if ``frame`` answers a duplicate request that
         the proxy injected.
         """
-        client_stream, call = self._server_streams.get(frame.stream_id, (0, None))
-        return call if client_stream else None
+        client_stream, call = self._server_streams.get(frame.stream_id, _UNKNOWN_STREAM)
+        return None if client_stream == _NO_CLIENT_STREAM else call
 
     def _on_reply_headers(self, frame: HeadersFrame) -> None:
         headers = self._server.decode_headers(frame)
@@ -382,17 +375,18 @@ class GrpcRelay:
             if not call.reply_begun:
                 self._begin_reply(call)
             call.reply_begun = True
-            if not call.reply_lost:
+            if not call.ignores_reply:
                 call.reply.put(Headers(headers, end))
-        self._end_reply(frame.stream_id, end)
+        if end:
+            self._end_reply(frame.stream_id)
 
     def _begin_reply(self, call: _Call) -> None:
-        if call.reply_lost:
+        if call.ignores_reply:
             # ``DROP_REPLY`` is a condition of the request's link, so the loss is counted there.
             self._forward.counts.replies_dropped += 1
             return
         action = self._reply_action()
-        call.reply_lost = action.is_lost
+        call.ignores_reply = action.is_lost
         if action.delay_ns:
             call.reply.held = True
             self._hold(action, call.reply.release, to_server=False)
@@ -412,37 +406,38 @@ class GrpcRelay:
             return
         end = "END_STREAM" in frame.flags
         call = self._call_of_reply(frame)
-        if call is None or call.reply_lost:
+        if call is None or call.ignores_reply:
             window.grant(frame.flow_controlled_length)
         else:
             window.grant(frame.flow_controlled_length - len(frame.data))
             call.reply.put(Data(frame.data, end, window))
-        self._end_reply(frame.stream_id, end)
+        if end:
+            self._end_reply(frame.stream_id)
 
-    def _end_reply(self, stream: int, ends_stream: bool) -> None:
-        client_stream, call = self._server_streams.get(stream, (0, None))
-        if not ends_stream or call is None:
+    def _end_reply(self, server_stream: int) -> None:
+        client_stream, call = self._server_streams.get(server_stream, _UNKNOWN_STREAM)
+        if call is None:
             return
-        self._forget(stream)
-        if client_stream and not call.reply_lost:
+        self._forget_server_stream(server_stream)
+        if client_stream != _NO_CLIENT_STREAM and not call.ignores_reply:
             call.reply_ended = True
             if call.request_ended:
                 self._calls.pop(client_stream, None)
 
     def _on_server_reset(self, frame: RstStreamFrame) -> None:
-        client_stream, call = self._server_streams.get(frame.stream_id, (0, None))
-        self._forget(frame.stream_id)
+        client_stream, call = self._server_streams.get(frame.stream_id, _UNKNOWN_STREAM)
+        self._forget_server_stream(frame.stream_id)
         if call is None:
             return
         for queue in call.requests:
             if queue.stream == frame.stream_id:
                 queue.close()
-        if client_stream and not call.reply_lost:
+        if client_stream != _NO_CLIENT_STREAM and not call.ignores_reply:
             call.reply.put(Reset(frame.error_code))
             self._calls.pop(client_stream, None)
 
-    def _forget(self, stream: int) -> None:
-        client_stream, _ = self._server_streams.pop(stream, (0, None))
+    def _forget_server_stream(self, stream: int) -> None:
+        client_stream, _ = self._server_streams.pop(stream, _UNKNOWN_STREAM)
         self._last_finished_stream = max(self._last_finished_stream, client_stream)
         self._windows.pop(stream, None)
 

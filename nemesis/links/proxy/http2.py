@@ -30,12 +30,15 @@ HEADER_BYTES: Final = 9
 FRAME_MAX_BYTES: Final = 16384
 """The largest frame payload, in bytes, that every HTTP/2 peer must accept."""
 INITIAL_WINDOW_BYTES: Final = 65_535
+# HTTP/2 fixes the sizes above; the next four are guesses.
 STREAM_WINDOW_BYTES: Final = 1 << 20
+"""The flow-control window that we grant for each stream."""
 CONNECTION_WINDOW_BYTES: Final = 1 << 24
 """The flow-control window that we grant for all streams together, in bytes."""
 GRANT_MIN_BYTES: Final = 1 << 17
 """A WINDOW_UPDATE frame is sent only once at least this many bytes can be granted."""
 HEADER_BLOCK_MAX_BYTES: Final = 1 << 20
+"""A longer block of headers ends the connection."""
 
 
 class RelayError(ValueError):

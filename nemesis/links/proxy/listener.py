@@ -14,7 +14,9 @@ from hearsay.nemesis.links.proxy.connection import Address
 from hearsay.system_under_test.programs.processes.ports import LOOPBACK, OUT_OF_RESOURCES
 
 _BACKLOG: Final = 1024
+"""The most connections that wait to be accepted, or are accepted at a time; a guess."""
 _ACCEPT_PAUSE_S: Final = 0.2
+"""How long to stop accepting when the operating system is out of resources; a guess."""
 
 
 class Listener:

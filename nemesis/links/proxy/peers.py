@@ -2,8 +2,8 @@
 
     node -> its processes -> the inodes of their sockets -> the socket at the other end -> its node
 
-This sees TCP and connected UDP, over IPv4 and IPv6, and Unix sockets.  It blocks for milliseconds:
-call it in a thread.
+This sees TCP and connected UDP, over IPv4 and IPv6, and Unix sockets.  ``connected_pairs`` and
+``udp_listeners`` block for milliseconds: call them in a thread.
 
 The node that opened a connection to us is found like this:
 accepted socket -> ports of both ends -> inode of the other end -> the process that has it open
@@ -16,7 +16,7 @@ import socket
 import struct
 from collections.abc import Callable, Iterator, Mapping
 from contextlib import suppress
-from typing import Final, NamedTuple
+from typing import Final, NamedTuple, TypeAlias
 
 from hearsay.nemesis.conditions import CLIENTS
 from hearsay.nemesis.links.layer import UNIDENTIFIED
@@ -28,19 +28,32 @@ _ESTABLISHED: Final = 1
 _LISTENING: Final = {"tcp": 10, "udp": 7}
 """The state of a socket that anybody may connect or send to."""
 _IPV4_IN_IPV6: Final = socket.inet_pton(socket.AF_INET6, "::ffff:0.0.0.0")[:12]
+_ALL_STATES: Final = 0xFFFFFFFF
+_ANY_HOST: Final = b""
+_ANY_INTERFACE: Final = bytes(4)
+_INET_DIAG_NOCOOKIE: Final = b"\xff" * 8
+_INET_DIAG_REQ: Final = struct.Struct("=BBxxI")
+"""Of ``inet_diag_req_v2``: the family, the protocol and the states.  A socket's ID follows."""
+_NO_SOCKET_ID: Final = bytes(48)
 _INET_DIAG_MSG: Final = struct.Struct("=xB2x2s2s16s16s28xI")
 """Of ``inet_diag_msg``: the state, both ports, both hosts, and the inode."""
 _UDIAG_SHOW_PEER: Final = 4
+_UNIX_DIAG_REQ: Final = struct.Struct("=BxxxI4xI8x")
+"""Of ``unix_diag_req``: the family, the states, and what to show."""
 _UNIX_DIAG_MSG: Final = struct.Struct("=4xI8xHHI")
 """``unix_diag_msg`` and its first attribute: the inode; length and type; the peer's inode."""
 _UNIX_DIAG_PEER: Final = 2
 
 
 class _Address(NamedTuple):
-    """A host of 4 or 16 bytes, or of none for a wildcard, and a port."""
+    """A host of 4 or 16 bytes, or ``_ANY_HOST``, and a port."""
 
     host: bytes
     port: int
+
+
+_Socket: TypeAlias = tuple[int, _Address, _Address, int]
+"""A socket's state, local address, remote address and inode."""
 
 
 def connected_pairs(root_pids: Mapping[str, int]) -> set[tuple[str, str]]:
@@ -57,9 +70,7 @@ def connected_pairs(root_pids: Mapping[str, int]) -> set[tuple[str, str]]:
 
 def udp_listeners(root_pids: Mapping[str, int]) -> set[str]:
     """Return the nodes that have a UDP socket to which anybody may send."""
-    # The query yields nothing if the kernel does not support it; /proc is the slow fallback.
-    sockets = [*_query_sockets("udp")] or _read_sockets("udp")
-    inodes = {inode for state, *_, inode in sockets if state == _LISTENING["udp"]}
+    inodes = {inode for state, _, _, inode in _sockets("udp") if state == _LISTENING["udp"]}
     owners = _nodes_by_socket(root_pids) if inodes else {}
     return {owners[inode] for inode in inodes & owners.keys()}
 
@@ -81,7 +92,7 @@ def _inet_socket_pairs(protocol: str) -> Iterator[tuple[int, int]]:
     """Yield the inode of each connected socket, and that of the socket that it talks to."""
     connections: dict[tuple[_Address, _Address], int] = {}
     listeners: dict[_Address, int] = {}
-    for state, local, remote, inode in [*_query_sockets(protocol)] or _read_sockets(protocol):
+    for state, local, remote, inode in _sockets(protocol):
         if state == _ESTABLISHED:
             connections[local, remote] = inode
         elif state == _LISTENING[protocol]:
@@ -92,24 +103,29 @@ def _inet_socket_pairs(protocol: str) -> Iterator[tuple[int, int]]:
         other = connections.get((far, near)) or listeners.get(far)
         is_on_this_machine = far.host == near.host or far.host[:1] == b"\x7f"  # 127.x.x.x
         if not other and is_on_this_machine:  # The listener may be bound to all addresses.
-            other = listeners.get(_Address(b"", far.port))
+            other = listeners.get(_Address(_ANY_HOST, far.port))
         if other:
             yield own, other
 
 
-def _query_sockets(protocol: str) -> Iterator[tuple[int, _Address, _Address, int]]:
-    """Yield the state, both addresses and the inode of the sockets that listen or are connected."""
+def _sockets(protocol: str) -> list[_Socket]:
+    # The query yields nothing if the kernel does not support it; /proc is the slow fallback.
+    return list(_query_sockets(protocol)) or list(_read_sockets(protocol))
+
+
+def _query_sockets(protocol: str) -> Iterator[_Socket]:
+    """Yield the sockets that listen or are connected."""
     states = 1 << _ESTABLISHED | 1 << _LISTENING[protocol]
     number = socket.IPPROTO_TCP if protocol == "tcp" else socket.IPPROTO_UDP
     for family, size in ((socket.AF_INET, 4), (socket.AF_INET6, 16)):
-        request = struct.pack("=BBxxI48x", family, number, states)
+        request = _INET_DIAG_REQ.pack(family, number, states) + _NO_SOCKET_ID
         for answer in query_sock_diag(request, is_dump=True):
             state, port, far_port, host, far_host, inode = _INET_DIAG_MSG.unpack_from(answer)
             local = _address(host[:size], int.from_bytes(port))
             yield state, local, _address(far_host[:size], int.from_bytes(far_port)), inode
 
 
-def _read_sockets(protocol: str) -> Iterator[tuple[int, _Address, _Address, int]]:
+def _read_sockets(protocol: str) -> Iterator[_Socket]:
     """Yield the same from /proc.  That is slow: it lists a minute's closed connections, too."""
     for table in (protocol, f"{protocol}6"):
         with suppress(FileNotFoundError):  # The kernel has no IPv6.
@@ -127,20 +143,17 @@ def _parse_address(text: str) -> _Address:
 
 def _address(host: bytes, port: int) -> _Address:
     host = host.removeprefix(_IPV4_IN_IPV6)
-    return _Address(host if any(host) else b"", port)
+    return _Address(host if any(host) else _ANY_HOST, port)
 
 
 def _unix_socket_pairs() -> Iterator[tuple[int, int]]:
     """Yield the inodes of the two ends of each connection between Unix sockets."""
-    request = struct.pack("=BBxxIII8x", socket.AF_UNIX, 0, 0xFFFFFFFF, 0, _UDIAG_SHOW_PEER)
+    request = _UNIX_DIAG_REQ.pack(socket.AF_UNIX, _ALL_STATES, _UDIAG_SHOW_PEER)
     for answer in query_sock_diag(request, is_dump=True):
         if len(answer) >= _UNIX_DIAG_MSG.size:
             own, _, attribute, other = _UNIX_DIAG_MSG.unpack_from(answer)
             if attribute == _UNIX_DIAG_PEER:
                 yield own, other
-
-
-_INET_DIAG_NOCOOKIE: Final = b"\xff" * 8
 
 
 class CallerLookup:
@@ -166,19 +179,20 @@ class CallerLookup:
         inode, _ = _peer_socket(accepted)
         if not inode:
             return UNIDENTIFIED
-        if found := self._owners.get(inode) or self._find_owner(inode):
+        if found := self._owners.get(inode) or self._rescan_for_owner(inode):
             return found
         if inode in sockets_of(os.getpid()):
             return CLIENTS
 
         # The caller may be a process that has started since we last listed them.
         self._process_nodes = _nodes_by_process(self._root_pids())
-        if found := self._find_owner(inode):
+        if found := self._rescan_for_owner(inode):
             return found
         # A node may have closed the socket while we were looking for it.
-        return CLIENTS if _peer_socket(accepted) == (inode, _ESTABLISHED) else UNIDENTIFIED
+        is_still_open = _peer_socket(accepted) == (inode, _ESTABLISHED)
+        return CLIENTS if is_still_open else UNIDENTIFIED
 
-    def _find_owner(self, inode: int) -> str | None:
+    def _rescan_for_owner(self, inode: int) -> str | None:
         self._owners = {}
         for member, node in self._process_nodes.items():
             if (inodes := sockets_of(member.pid)) and tree.is_alive(member):
@@ -192,10 +206,11 @@ def _peer_socket(accepted: socket.socket) -> tuple[int, int]:
         ends = accepted.getpeername(), accepted.getsockname()
     except OSError:
         return 0, 0  # The connection is over.
-    ports = struct.pack(">HH", ends[0][1], ends[1][1])
+    ports = b"".join(port.to_bytes(2) for _, port in ends)
     hosts = b"".join(socket.inet_aton(host).ljust(16, b"\0") for host, _ in ends)
-    request = struct.pack("=BBxxI", socket.AF_INET, socket.IPPROTO_TCP, 0xFFFFFFFF)
-    for answer in query_sock_diag(request + ports + hosts + bytes(4) + _INET_DIAG_NOCOOKIE):
+    socket_id = ports + hosts + _ANY_INTERFACE + _INET_DIAG_NOCOOKIE
+    request = _INET_DIAG_REQ.pack(socket.AF_INET, socket.IPPROTO_TCP, _ALL_STATES) + socket_id
+    for answer in query_sock_diag(request):
         state, *_, inode = _INET_DIAG_MSG.unpack_from(answer)
         return inode, state
     return 0, 0  # There is no such socket any more.

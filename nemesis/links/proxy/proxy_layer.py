@@ -91,13 +91,9 @@ class ProxyLayer(LinkLayer):
         self._identify_caller = identify_caller
         try:
             for service in services:
-                for link, state in self._states.items():
+                for link in self._states:
                     if link.target != CLIENTS:
-                        back = self._states[Link(link.target, link.source)]
-                        listens = self._listens(link, service)
-                        lines = is_line_based and link.source != CLIENTS
-                        proxy = Proxy(state, back, listens=listens, is_line_based=lines)
-                        self._proxies[link, service] = proxy
+                        self._open_proxy(link, service, is_line_based=is_line_based)
             if identify_caller is not None:
                 for node in self._nodes:
                     for service in services:
@@ -106,16 +102,28 @@ class ProxyLayer(LinkLayer):
             self.close()
             raise
 
+    def _open_proxy(self, link: Link, service: str, *, is_line_based: bool) -> None:
+        self._proxies[link, service] = Proxy(
+            self._states[link],
+            self._states[Link(link.target, link.source)],
+            listens=self._has_own_port(link, service),
+            is_line_based=is_line_based and link.source != CLIENTS,
+        )
+
     def _open_shared_port(self, node: str, service: str, rng: random.Random) -> None:
         """Create one address at which all callers, even ``node`` itself, reach its ``service``."""
+        # The links of a node to itself are not in ``_states``, so no fault hits them.
         self_link = Link(node, node)
         self._proxies[self_link, service] = Proxy(
             LinkState(self_link, rng), LinkState(self_link, rng), listens=False
         )
+
+        # An unidentified caller is gone and gets no answers, so faults hit only its requests.
         unidentified = Link(UNIDENTIFIED, node)
         forward = self._states.setdefault(unidentified, LinkState(unidentified, rng))
         backward = LinkState(Link(node, UNIDENTIFIED), rng)
         self._proxies[unidentified, service] = Proxy(forward, backward, listens=False)
+
         admit = partial(self._admit, node, service)
         self._shared[node, service] = Listener(f"the port {service!r} of {node}", admit)
 
@@ -127,23 +135,24 @@ class ProxyLayer(LinkLayer):
         self._proxies[link, service].admit(accepted)
 
     async def impose(self, links: Collection[Link], condition: Condition) -> None:
-        await super().impose({*links, *self._unidentified_links(links, condition)}, condition)
+        await super().impose(self._with_unidentified(links, condition), condition)
 
     async def lift(self, links: Collection[Link], condition: Condition) -> Evidence:
-        return await super().lift({*links, *self._unidentified_links(links, condition)}, condition)
+        return await super().lift(self._with_unidentified(links, condition), condition)
 
-    def _unidentified_links(self, links: Collection[Link], condition: Condition) -> set[Link]:
-        """Return the links of unidentified callers that must get ``condition`` with ``links``."""
+    def _with_unidentified(self, links: Collection[Link], condition: Condition) -> set[Link]:
+        """Return ``links``, and those of unidentified callers that must get ``condition``, too."""
         # An unidentified caller may be a client, whose requests must never be repeated.
         if isinstance(condition, CallCondition):
-            return set()
-        return {Link(UNIDENTIFIED, link.target) for link in links} & self._states.keys()
+            return {*links}
+        unidentified = {Link(UNIDENTIFIED, link.target) for link in links} & self._states.keys()
+        return {*links, *unidentified}
 
     def address(self, source: str, target: str, service: str | None = None) -> Address:
         """Return the host and port where ``source`` (a node or ``CLIENTS``) reaches ``target``.
 
-        The address stays the same for the life of the layer. It leads to the target's first port.
-        If ``source`` is ``CLIENTS``, ``service`` may name a different port of the target.
+        The address stays the same for the life of the layer. Without a ``service``, it leads to the
+        target's first one.  Only ``CLIENTS`` may name another.
         """
         return self._proxy(Link(source, target), service).address
 
@@ -155,12 +164,17 @@ class ProxyLayer(LinkLayer):
         """Return the node behind each port on which the layer listens."""
         ports = {shared.address[1]: node for (node, _), shared in self._shared.items()}
         for (link, service), proxy in self._proxies.items():
-            if link.source not in (link.target, UNIDENTIFIED) and self._listens(link, service):
+            if self._has_own_port(link, service):
                 ports[proxy.address[1]] = link.target
         return ports
 
-    def _listens(self, link: Link, service: str) -> bool:
-        """Return whether this proxy has a port of its own, besides the address that all share."""
+    def _has_own_port(self, link: Link, service: str) -> bool:
+        """Return whether this proxy has a port of its own, besides the address that all share.
+
+        Clients have one for every service, but nodes only for each other's first service.
+        """
+        if link.source in (link.target, UNIDENTIFIED):
+            return False
         return service == self._first_service or link.source == CLIENTS
 
     def retarget(self, node: str, host: str, port: int, service: str | None = None) -> None:

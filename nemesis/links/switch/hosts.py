@@ -55,7 +55,7 @@ _SYSCTLS: Final = {
     "ipv4/ip_forward": 0,  # A new namespace has the machine's value; packets would pass the switch.
     "ipv4/conf/all/route_localnet": 0,  # Or the harness would answer for the ports of others.
     "ipv4/ip_unprivileged_port_start": 0,  # A default port may be a low one.
-    "ipv4/tcp_rto_max_ms": 1000,  # Or TCP would back off during a cut.
+    "ipv4/tcp_rto_max_ms": 1000,  # Or TCP would back off during a cut.  The value is a guess.
     "ipv6/conf/default/disable_ipv6": 1,  # The switch carries only IPv4.
 }
 """What is set under /proc/sys/net on each host, if the kernel has it."""

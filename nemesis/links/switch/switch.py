@@ -21,8 +21,12 @@ _SOL_PACKET: Final = 263
 _PACKET_VNET_HDR: Final = 15
 _SO_RCVBUFFORCE: Final = 33
 _ETH_P_IP: Final = 0x0800
+
+# The sizes below are guesses.
 _RECEIVE_BUFFER_BYTES: Final = 16 * 1024 * 1024
+"""The kernel keeps this much of a host's frames until the switch reads them."""
 _FRAME_MAX_BYTES: Final = 66_000
+"""Room for the largest packet, 64 KiB, with its headers."""
 _BURST_FRAMES: Final = 64
 """The most frames that are read from one host before the others get their turn."""
 _BACKLOG_MAX_FRAMES: Final = 50_000
@@ -83,7 +87,7 @@ class Switch(LinkLayer):
         )
         self._sockets = {endpoint: port.socket for endpoint, port in ports.items()}
         self._timer: asyncio.TimerHandle | None = None
-        self._healed_at_s = float("-inf")
+        self._last_lift_s = float("-inf")
         for endpoint, sock in self._sockets.items():
             sock.setblocking(False)
             self._loop.add_reader(sock, self._read, endpoint, _BURST_FRAMES)
@@ -94,10 +98,12 @@ class Switch(LinkLayer):
         The kernel of a paused node goes on sending what a fault has kept it from delivering. So if
         data were seen and a link was disturbed meanwhile, return ``None``.
         """
-        paused_at_s = self._paused_at_s.get(node, 0.0)
-        had_fault = self._active or self._healed_at_s > paused_at_s - IN_FLIGHT_MAX_S
+        paused_at_s = self._paused_at_s.get(node, 0.0)  # Read it first: the next call forgets it.
         silent = super().was_silent(node)
-        return None if had_fault and not silent else silent
+        if silent is not False:
+            return silent
+        fault_ended_recently = self._last_lift_s > paused_at_s - IN_FLIGHT_MAX_S
+        return None if self._active or fault_ended_recently else False
 
     def close(self) -> None:
         super().close()
@@ -115,8 +121,8 @@ class Switch(LinkLayer):
 
     def _end(self, states: Sequence[LinkState], condition: Condition) -> None:
         self._drain()
-        self._healed_at_s = self._loop.time()
-        self._fabric.end(states, condition, self._healed_at_s)
+        self._last_lift_s = self._loop.time()
+        self._fabric.end(states, condition, self._last_lift_s)
         self._send()
 
     def _reset(self, states: Sequence[LinkState]) -> int:

@@ -37,7 +37,9 @@ from hearsay.nemesis.links.switch.packet import (
     unreachable_for,
 )
 
+# These limits are guesses.
 HELD_MAX_BYTES: Final = 4 * 1024 * 1024
+"""A link holds back this much, and drops further packets (rule 3)."""
 STREAMS_MAX: Final = 16_384
 """A link remembers this many open connections, and as many broken ones; it forgets the oldest."""
 LOST_SEGMENTS_MAX: Final = 256
@@ -73,9 +75,9 @@ class Wire:
         self._outbox = outbox
         self.streams: dict[Ports, _Stream] = {}
         self.broken: dict[Ports, bool] = {}
-        """For each broken connection, whether the source must not learn of it yet (half-open)."""
-        self._lost: dict[tuple[Ports, bool], Packet] = {}
-        """For each connection, the last dropped segment with data (``True``) and without."""
+        """The broken connections.  The value is true if one was made half-open, false if reset."""
+        self._to_replay: dict[tuple[Ports, bool], Packet] = {}
+        """For each connection, its last segment that needs an ack (``True``) or needs none."""
         self._held: list[tuple[float, int, Packet]] = []
         """A heap of the delayed packets: (time of delivery, number of arrival, packet)."""
         self._arrivals = itertools.count()
@@ -118,10 +120,10 @@ class Wire:
         """Clean up after a condition has ended, as far as the remaining ones allow."""
         if self.link_state.cut:
             return
-        if not self.link_state.may_delay:
+        if not self.link_state.affects_traffic:
             self.release(float("inf"))
-        lost = self._lost
-        self._lost = {}
+        lost = self._to_replay
+        self._to_replay = {}
         for packet in lost.values():
             self._filter(packet, now_s)
 
@@ -129,31 +131,30 @@ class Wire:
         """Break the newest connections that exceed the link's limit, ``connections_max``."""
         if (limit := self.link_state.connections_max) is not None:
             for ports in self._outgoing_connections()[limit:]:
-                self._break(ports)
+                self._reset_both_ends(ports)
 
     def reset(self) -> int:
         """Break the connections that the link's source has opened; return how many there were."""
         opened = self._outgoing_connections()
         for ports in opened:
-            self._break(ports)
+            self._reset_both_ends(ports)
         return len(opened)
 
     def make_half_open(self) -> None:
         """Make all connections half-open: reset them at the target, and do not tell the source."""
         for ports in tuple(self.streams):
             self.link_state.counts.connections_half_open += 1
-            self.reverse.abort(ports[::-1])
+            self.reverse.reset_source(ports[::-1])
             self.mark_broken(ports, is_half_open=True)
             if (last := self.streams.pop(ports).last) is not None:
-                # To be answered with a reset when the condition ends.
-                self._save_for_retransmit(last)
+                self._replay_when_healed(last)
 
     def _filter(self, packet: Packet, now_s: float) -> None:
         state = self.link_state
         if state.cut:
             self._drop(packet)
         elif packet.ports is not None:
-            if self._track_connection(packet, packet.ports):
+            if self._admit_segment(packet, packet.ports):
                 self._forward(packet, now_s)
         elif packet.protocol == UDP and state.connections_max == 0:
             self._refuse(packet)
@@ -162,13 +163,17 @@ class Wire:
 
     def _drop(self, packet: Packet) -> None:
         self.link_state.counts.packets_dropped += 1
-        self._save_for_retransmit(packet)
+        self._replay_when_healed(packet)
 
-    def _save_for_retransmit(self, packet: Packet) -> None:
+    def _replay_when_healed(self, packet: Packet) -> None:
+        """Pass ``packet`` through ``_filter`` again when the condition ends.
+
+        It is then delivered (rule 4) or, if its connection is broken, gets a reset (rule 5).
+        """
         if packet.ports is not None:
             # Both are needed: the data that the source repeats, and its latest acknowledgement.
-            is_retransmitted = bool(packet.payload_bytes or packet.flags & (SYN | FIN))
-            _lru_put(self._lost, (packet.ports, is_retransmitted), packet, LOST_SEGMENTS_MAX)
+            needs_ack = bool(packet.payload_bytes or packet.flags & (SYN | FIN))
+            _lru_put(self._to_replay, (packet.ports, needs_ack), packet, LOST_SEGMENTS_MAX)
 
     def _refuse(self, datagram: Packet) -> None:
         if not datagram.is_later_fragment:
@@ -182,10 +187,10 @@ class Wire:
 
     # --- connections -----------------------------------------------------------------
 
-    def _track_connection(self, segment: Packet, ports: Ports) -> bool:
+    def _admit_segment(self, segment: Packet, ports: Ports) -> bool:
         """Note what ``segment`` does to its connection; return whether it may go on."""
         is_connection_request = segment.flags & (SYN | ACK) == SYN
-        if is_connection_request and not self._open(segment, ports):
+        if is_connection_request and not self._open_or_refuse(segment, ports):
             return False
         if (stream := self.streams.get(ports)) is not None:
             stream.last = segment
@@ -198,13 +203,14 @@ class Wire:
 
         # The connection was broken (rule 5). The source gets no reset during a cut, nor while the
         # fault that made the connection half-open is active.
-        if self._must_be_silent or (self.broken[ports] and self.link_state.half_open):
+        was_made_half_open = self.broken[ports]
+        if self._must_be_silent or (was_made_half_open and self.link_state.half_open):
             self._drop(segment)
         elif not segment.flags & RST:
             self._answer(reset_for(segment))
         return False
 
-    def _open(self, segment: Packet, ports: Ports) -> bool:
+    def _open_or_refuse(self, segment: Packet, ports: Ports) -> bool:
         self._forget(ports)
         limit = self.link_state.connections_max
         if limit is not None and len(self._outgoing_connections()) >= limit:
@@ -236,22 +242,22 @@ class Wire:
     def _must_be_silent(self) -> bool:
         return self.link_state.cut or self.reverse.link_state.cut
 
-    def _break(self, ports: Ports) -> None:
+    def _reset_both_ends(self, ports: Ports) -> None:
         self.link_state.counts.connections_broken += 1
-        self.abort(ports)
-        self.reverse.abort(ports[::-1])
+        self.reset_source(ports)
+        self.reverse.reset_source(ports[::-1])
 
     def mark_broken(self, ports: Ports, *, is_half_open: bool = False) -> None:
         _lru_put(self.broken, ports, is_half_open, STREAMS_MAX)
 
-    def abort(self, ports: Ports) -> None:
+    def reset_source(self, ports: Ports) -> None:
         """Reset a connection at the link's source."""
         self.mark_broken(ports)
         stream = self.streams.pop(ports, None)
         if stream is None or stream.last is None:
             return
         if self._must_be_silent:
-            self._save_for_retransmit(stream.last)  # To be answered with a reset when the cut ends.
+            self._replay_when_healed(stream.last)
         else:
             self._outbox.append((self.link_state.link.source, reset_for(stream.last)))
 
@@ -259,30 +265,33 @@ class Wire:
 
     def _forward(self, packet: Packet, now_s: float) -> None:
         state = self.link_state
-        if not state.may_delay:
+        if not state.affects_traffic:
             self._outbox.append((state.link.target, packet.frame))
             return
 
-        # A frame of 64 KiB would block a throttled link for long, so it is split. So is a segment
-        # with both data and a FIN, since ``SlowClose`` must delay only the FIN.
-        is_long = state.bytes_per_s and packet.payload_bytes > state.chunk_max_bytes
-        has_late_fin = state.slow_close_s and packet.payload_bytes and packet.flags & FIN
-        ends = state.chunk_ends(packet.payload_bytes)
+        ends = state.sample_piece_ends(packet.payload_bytes)
         if packet.ports is not None and ends[-1] < packet.payload_bytes:
             # ``ConnectionCut``: the target gets the first part and a FIN, and the source a reset.
             for piece in split(packet._replace(flags=packet.flags | FIN), ends):
                 self._hold(piece, now_s)
-            self.abort(packet.ports)
+            self.reset_source(packet.ports)
             self.reverse.streams.pop(packet.ports[::-1], None)
             self.reverse.mark_broken(packet.ports[::-1])
         elif len(ends) > 1:  # ``Splitting``.
+            # ``split`` also cuts at each MTU, so a long frame has dozens of pieces.  Only the first
+            # few add a pause.
             for number, piece in enumerate(split(packet, ends)):
                 self._hold(piece, now_s, extra_delay_s=min(number, len(ends)) * state.split_s)
-        elif is_long or has_late_fin:
-            for piece in split(packet):
-                self._hold(piece, now_s)
         else:
-            self._hold(packet, now_s)
+            # A frame of 64 KiB would block a throttled link for long, so it is split.  So is a
+            # segment with both data and a FIN, since ``SlowClose`` must delay only the FIN.
+            is_long = state.bytes_per_s and packet.payload_bytes > state.chunk_max_bytes
+            has_late_fin = state.slow_close_s and packet.payload_bytes and packet.flags & FIN
+            if is_long or has_late_fin:
+                for piece in split(packet):
+                    self._hold(piece, now_s)
+            else:
+                self._hold(packet, now_s)
         self.release(now_s)
 
     def _hold(self, packet: Packet, now_s: float, extra_delay_s: float = 0.0) -> None:
@@ -296,7 +305,7 @@ class Wire:
             return
 
         # Latency keeps the order within a connection; only a straggler's delay breaks it (rule 2).
-        due_s = now_s + extra_delay_s + state.delay_s(packet.size_bytes, now_s)
+        due_s = now_s + extra_delay_s + state.reserve_delay_s(packet.size_bytes, now_s)
         due_s = max(due_s, self._last_due_s.get(packet.ports, now_s))
         self._last_due_s[packet.ports] = due_s
         due_s += action.delay_ns / 1e9
