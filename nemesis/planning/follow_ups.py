@@ -20,7 +20,6 @@ from hearsay.nemesis.faults.custom import Custom
 from hearsay.nemesis.faults.fault import Fault, HealAll
 from hearsay.nemesis.faults.membership import RemoveNode, TransferLeadership
 from hearsay.nemesis.faults.network import Shun
-from hearsay.nemesis.faults.process import Pause
 from hearsay.nemesis.faults.target import All, AnyNode, Follower, Leader, TriggerNode
 from hearsay.nemesis.kinds.catalogue import Catalogue
 from hearsay.nemesis.kinds.kinds import FaultTemplate, steps_of
@@ -37,6 +36,8 @@ _DEFAULT_LOG_PATTERN: Final = (
     "(?i)elect|leader|primary|snapshot|checkpoint|compact|recover|truncat|sync"
 )
 """The log lines at which faults begin, unless the system names its own."""
+
+# All numbers in this file, also the weights of triggers, are guesses.
 _QUIET_NS: Final = Nanos(SECOND)
 """A write to a file is an event only if the file had been unchanged for this long."""
 
@@ -58,46 +59,55 @@ def add_follow_up(
 ) -> tuple[Sequence[TimedFault], Sequence[TimedFault]]:
     """Return the steps of ``first`` and those of its follow-up ``second``; the two never overlap.
 
-    The last step of ``first`` may be shortened.  The follow-up is over ``window_ns`` after
+    The last step of ``first`` may be shortened.  The follow-up ends at most ``window_ns`` after
     ``first``, unless it is a series that needs longer; one event then sets off all its steps.
     """
     *earlier, last = first
-    trigger = _choose_trigger(rng, last.fault, catalogue)
+    trigger = _choose_trigger(
+        rng,
+        catalogue,
+        after_election=_causes_election(last.fault),
+        after_restart=_restarts_node(last.fault),
+    )
     if isinstance(trigger, BecomesLeader) and _restarts_node(last.fault):
         # Restart at once, or the election would be over before the trigger begins to wait.
         last = replace(last, duration_ns=Nanos(0), holds=False)
 
     # The follow-up lasts for a quarter of the window, and may wait for its event during the rest.
     duration_ns = Nanos(window_ns // 4 // MS * MS)
-    after_ns = min(trigger.after_ns, duration_ns)
-    steps = steps_of(second, after_ns, duration_ns)
-    within_ns = max(window_ns - steps[-1].end_ns, duration_ns)
+    delay_ns = min(trigger.after_ns, duration_ns)
+    relative_steps = steps_of(second, delay_ns, duration_ns)  # Their times count from the event.
+    wait_max_ns = max(window_ns - relative_steps[-1].end_ns, duration_ns)
 
-    at_ns = Nanos(max(step.end_ns for step in (*earlier, last)))
+    first_ends_ns = Nanos(max(step.end_ns for step in (*earlier, last)))
     return (*earlier, last), [
         replace(
             step,
-            at_ns=at_ns,
+            at_ns=first_ends_ns,
             fault=_target_trigger_node(step.fault),
-            when=replace(trigger, after_ns=step.at_ns, within_ns=within_ns),
+            when=replace(trigger, after_ns=step.at_ns, within_ns=wait_max_ns),
         )
-        for step in steps
+        for step in relative_steps
     ]
 
 
-def _choose_trigger(rng: random.Random, first: Fault, catalogue: Catalogue) -> Trigger:
-    """Sample a trigger; events that ``first`` provokes are likelier than others."""
+def _choose_trigger(
+    rng: random.Random, catalogue: Catalogue, *, after_election: bool, after_restart: bool
+) -> Trigger:
+    """Sample a trigger; events that the previous fault provokes are likelier than others."""
     pattern = rng.choice(catalogue.log_events or (_DEFAULT_LOG_PATTERN,))
     election = BecomesLeader(after_ns=Nanos(rng.choice(_AFTER_ELECTION_MS) * MS))
+    # Wait for a later event only where several are likely: the default pattern matches many lines,
+    # and a node that restarts changes several files.
     line_count = 1 if catalogue.log_events else rng.choice(_TRIGGER_COUNTS)
-    file_count = rng.choice(_TRIGGER_COUNTS) if _restarts_node(first) else 1
+    file_count = rng.choice(_TRIGGER_COUNTS) if after_restart else 1
 
     weights: dict[Trigger, int] = {
-        election: 8 if _causes_election(first) else 1,
+        election: 8 if after_election else 1,
         LogsLine(pattern, count=line_count): 4,
         ChangesFile("*", _QUIET_NS, count=file_count): 4,
     }
-    if _restarts_node(first):
+    if after_restart:
         restart = Restarts(after_ns=Nanos(rng.choice(_AFTER_RESTART_MS) * MS))
         weights[restart] = 3
 
@@ -125,8 +135,7 @@ def recovery_triggers(rng: random.Random, catalogue: Catalogue) -> Iterator[Trig
     """
     counts = range(1, max(_TRIGGER_COUNTS) + 1)
     while True:
-        # This pause is never injected. It stands for a fault that provokes no election or restart.
-        triggers = [_choose_trigger(rng, Pause(Follower()), catalogue)]
+        triggers = [_choose_trigger(rng, catalogue, after_election=False, after_restart=False)]
         if ChangesFile not in catalogue.unsupported_triggers:
             triggers += (ChangesFile("*", _QUIET_NS, count=count) for count in counts)
         yield from rng.sample(triggers, len(triggers))
@@ -139,6 +148,8 @@ def _restarts_node(fault: Fault) -> bool:
 def _target_trigger_node(fault: Fault) -> Fault:
     """Aim a stock fault that hits a single node at the node where the event happens."""
     is_single = isinstance(getattr(fault, "target", None), Leader | Follower | AnyNode)
+    # A system's own fault may work only on its declared target.  The other two need a node other
+    # than the leader.
     if not is_single or isinstance(fault, Custom | Shun | TransferLeadership):
         return fault
     aimed: Fault = replace(fault, target=TriggerNode())

@@ -37,6 +37,7 @@ from hearsay.nemesis.faults.process import Kill, Terminate
 from hearsay.nemesis.kinds.kinds import FaultSeries, FaultTemplate, Simultaneous
 from hearsay.nemesis.links.conditions import Slow
 
+# These limits and spreads are guesses.
 DELAY_MAX_NS: Final = 2 * SECOND
 """A longer delay would outlast most faults, and so act like a cut."""
 PROBABILITY_MAX: Final = 0.9

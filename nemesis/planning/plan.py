@@ -38,6 +38,7 @@ from hearsay.nemesis.planning.sequences import KINDS_MAX, SequenceSampler
 from hearsay.nemesis.schedules.schedule import Schedule, TimedFault, heal_at
 from hearsay.nemesis.schedules.trigger import BecomesLeader, Trigger
 
+# All times and shares in this file are guesses.
 _BRIEF_SHARE: Final = 0.2
 """This share of paced faults ends too soon for a reaction, and the next one hits the recovery."""
 
@@ -122,7 +123,7 @@ def plan(
             plans are sampled and merged; but a paced plan with few kinds gets ``sequences``.
         at_events: True if each fault is followed by one that begins at an event.
         at_leader: True if a paced plan forces one change of the leader after another.
-        lasting_ns: If not 0, such a plan now and then holds one fault for this long.
+        lasting_ns: If not 0, a plan with ``at_leader`` now and then holds one fault for this long.
         catalogue: The faults that the system supports.
         parameters_rng: Samples the parameters of the faults, such as delays; without it, they are
             those of the templates.
@@ -147,6 +148,7 @@ def plan(
 
     steps: list[TimedFault] = []
     for _ in range(at_once):
+        # A paced plan uses no windows, but skipping their draws would change every seed's schedule.
         windows = _sample_windows(rng, until_ns, timing)
         templates = _interleave(rng, templates_by_kind, leader_first=leader_first)
         if parameters_rng is not None:
@@ -156,7 +158,7 @@ def plan(
         # Such a run gets one window, at a quarter of its length instead of at ``first_ns``.
         is_long = windows[0].start_ns == timing.first_ns
         if is_paced and (is_long or at_leader):
-            last_ns = until_ns - round(scale * _TAIL_MS) * MS
+            deadline_ns = until_ns - round(scale * _TAIL_MS) * MS
             if has_sequences:
                 steps = SequenceSampler(
                     rng=rng,
@@ -169,20 +171,20 @@ def plan(
                     at_events=at_events,
                     at_leader=at_leader,
                     lasting_ns=lasting_ns,
-                ).steps(round(scale * _FIRST_MS[0]) * MS, last_ns)
+                ).steps(round(scale * _FIRST_MS[0]) * MS, deadline_ns)
                 break  # The faults of a sequence already overlap, so one plan is enough.
             steps += _plan_paced(
                 rng,
                 templates,
-                last_ns,
+                deadline_ns,
                 catalogue,
                 scale=scale,
                 at_events=at_events,
                 is_single_node=len(nodes) == 1,
             )
         elif at_events:
-            last_ns = until_ns - timing.tail_ns
-            steps += _fill_with_follow_ups(rng, windows, templates, catalogue, last_ns)
+            deadline_ns = until_ns - timing.tail_ns
+            steps += _fill_with_follow_ups(rng, windows, templates, catalogue, deadline_ns)
         else:
             steps += _fill_windows(windows, templates, until_ns, timing)
     return _with_healing(steps, until_ns - timing.tail_ns)
@@ -235,8 +237,8 @@ def _fill_windows(
         at_ns = max(window.start_ns, free_ns)
         next_steps = steps_of(next(templates), at_ns, window.duration_ns)
 
-        last_ns = max(until_ns - timing.tail_ns, window.end_ns)
-        fitting = [step for step in next_steps if step.at_ns + step.duration_ns <= last_ns]
+        deadline_ns = max(until_ns - timing.tail_ns, window.end_ns)
+        fitting = [step for step in next_steps if step.at_ns + step.duration_ns <= deadline_ns]
         if not fitting and at_ns == window.start_ns:
             # Even the first fault of the series is too long, so it is cut to fit the window.
             fitting = [replace(next_steps[0], duration_ns=Nanos(window.duration_ns))]
@@ -250,37 +252,33 @@ def _fill_with_follow_ups(
     windows: Sequence[_Window],
     templates: Iterator[FaultTemplate],
     catalogue: Catalogue,
-    last_ns: int,
+    deadline_ns: int,
 ) -> list[TimedFault]:
     """Schedule an item of ``templates`` and its follow-up in every two windows.
 
     A series keeps all its steps, and delays what comes after it.  If it would last beyond
-    ``last_ns`` it is left out, unless it is the first: that one is cut short.
+    ``deadline_ns`` it is left out, unless it is the first: that one is cut short.
     """
     steps: list[TimedFault] = []
-    last_ns = max(last_ns, windows[-1].end_ns)
-    delay_ns = 0
+    deadline_ns = max(deadline_ns, windows[-1].end_ns)
+    overrun_ns = 0
     for number in range(0, len(windows), 2):
         at_ns, duration_ns = windows[number]
         end_ns = windows[min(number + 1, len(windows) - 1)].end_ns
-        if end_ns == at_ns + duration_ns:  # No window follows, so both faults share this one.
+        is_last_window = end_ns == at_ns + duration_ns
+        if is_last_window:  # Both faults must share it.
             duration_ns = _floor_to_ms(duration_ns // 4)
 
-        first = steps_of(next(templates), at_ns + delay_ns, duration_ns)
+        first = steps_of(next(templates), at_ns + overrun_ns, duration_ns)
         window_ns = end_ns - at_ns - duration_ns
         # The two parts are the fault and its follow-up. The plan ends at the first that does not
         # fit; but if it is still empty, it gets as much of that part as there is room for.
         for part in add_follow_up(rng, first, next(templates), window_ns, catalogue):
-            fitting = [step for step in part if step.end_ns <= last_ns]
-            if len(fitting) == len(part):
-                steps += part
-            elif steps:
-                return steps
-            elif fitting:
-                return fitting
-            else:
-                return [replace(part[0], duration_ns=Nanos(duration_ns))]
-        delay_ns = max(0, max(step.end_ns for step in steps) - end_ns)
+            fitting = [step for step in part if step.end_ns <= deadline_ns]
+            if len(fitting) < len(part):
+                return steps or fitting or [replace(part[0], duration_ns=Nanos(duration_ns))]
+            steps += part
+        overrun_ns = max(0, max(step.end_ns for step in steps) - end_ns)
     return steps
 
 
@@ -342,14 +340,14 @@ def _shuffled_cycle(
 def _plan_paced(
     rng: random.Random,
     templates: Iterator[FaultTemplate],
-    last_ns: int,
+    deadline_ns: int,
     catalogue: Catalogue,
     *,
     scale: float,
     at_events: bool,
     is_single_node: bool,
 ) -> list[TimedFault]:
-    """Schedule ``templates`` one after another until ``last_ns``."""
+    """Schedule ``templates`` one after another until ``deadline_ns``."""
 
     def sample_ns(limits_ms: tuple[int, int]) -> int:
         return round(scale * rng.randint(*limits_ms)) * MS
@@ -357,9 +355,9 @@ def _plan_paced(
     steps: list[TimedFault] = []
     at_ns = sample_ns(_FIRST_MS)
     waits = True
-    while at_ns < last_ns:
+    while at_ns < deadline_ns:
         template = next(templates)
-        is_brief = bool(steps) and _silences(template) and rng.random() < _BRIEF_SHARE
+        is_brief = bool(steps) and _stops_or_partitions(template) and rng.random() < _BRIEF_SHARE
         active_ms = _BRIEF_MS if is_brief else _usual_duration_ms(template)
         gap_ms = _BRIEF_MS if is_brief else _GAP_MS
         if is_single_node and isinstance(template, StopFault):
@@ -367,7 +365,7 @@ def _plan_paced(
             # better spent between the faults, where the node takes writes that it could lose.
             active_ms, gap_ms = gap_ms, active_ms
 
-        duration_ns = min(sample_ns(active_ms), last_ns - at_ns)
+        duration_ns = min(sample_ns(active_ms), deadline_ns - at_ns)
         next_steps = [
             replace(step, holds=not is_brief and stays_active(template, step.fault))
             for step in steps_of(template, at_ns, duration_ns)
@@ -379,21 +377,20 @@ def _plan_paced(
             )
             next_steps = [*provoking, *follow_up]
 
-        steps += (step for step in next_steps if step.end_ns <= last_ns)
+        steps += (step for step in next_steps if step.end_ns <= deadline_ns)
         at_ns = max(step.end_ns for step in next_steps) + sample_ns(gap_ms)
         # After a brief fault, the next one does not wait for service, and so hits the recovery.
         waits = not is_brief
     return steps
 
 
-def _silences(template: FaultTemplate) -> bool:
-    """Return whether ``template`` stops nodes or cuts them off."""
+def _stops_or_partitions(template: FaultTemplate) -> bool:
     return isinstance(template, Partition) or getattr(template, "silences", False)
 
 
 def _usual_duration_ms(template: FaultTemplate) -> tuple[int, int]:
     if isinstance(template, ClockFault):
         return _CLOCK_MS
-    if _silences(template):
+    if _stops_or_partitions(template):
         return _SILENCING_MS
     return _OTHER_MS
