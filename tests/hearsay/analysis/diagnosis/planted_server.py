@@ -99,10 +99,14 @@ class Router:
         self._store = store
         self._cache: dict[str, Any] = {}
         self._has_given_up = False
+        self._has_missed_store = False
 
     def answer(self, verb: str, key: str, *values: Any) -> Any:
         if self._has_given_up:
             raise ConnectionError("there is no store")
+        if self._bug == "caches" and verb == "read" and self._has_missed_store:
+            self._has_missed_store = False
+            return self._cache.get(key)
         try:
             answer = ask(self._store, verb, key, *values)
         except OSError as error:
@@ -110,6 +114,8 @@ class Router:
                 self._has_given_up = bool(self._cache)
             if self._bug == "caches" and verb == "read":
                 return self._cache.get(key)
+            # During a short partition, writes may keep all clients busy, so that no read fails.
+            self._has_missed_store = True
             raise
         if verb == "read":
             self._cache.setdefault(key, answer)
