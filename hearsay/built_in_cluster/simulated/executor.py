@@ -138,7 +138,7 @@ class SimulatedExecutor:
 
     def stop(self) -> None:
         """End the run at once, whatever the driver is doing."""
-        self._finished.is_set = True
+        self._finished.set()
 
     @property
     def _now(self) -> Nanos:
@@ -179,7 +179,7 @@ class SimulatedExecutor:
                 case ExpediteUndo():
                     pass  # A simulated node starts at once.
                 case Finished():
-                    self._finished.is_set = True
+                    self._finished.set()
                 case _:
                     assert_never(effect)
 

@@ -30,7 +30,7 @@ from hearsay.system_under_test.gossip_raft.simulation.transport import Switchboa
 SPARE: Final = NodeId("n99")
 """The name of the learner that never runs."""
 TRANSFER_SHARE: Final = 0.15
-"""The probability that a request transfers leadership, instead of changing the membership."""
+"""The probability that a request transfers leadership, and changes no membership; a guess."""
 _FIRST_REQUEST: Final = 2**32
 """Our requests have the administrator's name, so they must not have the IDs of its requests."""
 
@@ -84,18 +84,25 @@ class Churn:
         self._plan_next()
 
     def _choose(self, leader: Status) -> AdminRequest | None:
-        rng, members = self._rng, leader.membership.members
+        members = leader.membership.members
         if self._scheduler.now >= self._options.until_ns:
-            # The churn is over, so remove the spare learner, or add a node that is missing.
-            changing = sorted(set(members).symmetric_difference(self._nodes))
-        elif rng.random() < TRANSFER_SHARE:
-            return TransferLeadership(rng.choice((None, *members)))
-        else:
-            changing = [rng.choice(self._nodes) if self._options.changes_voters else SPARE]
+            return self._restoring_change(members)
+        if self._rng.random() < TRANSFER_SHARE:
+            return TransferLeadership(self._rng.choice((None, *members)))
+        node = self._rng.choice(self._nodes) if self._options.changes_voters else SPARE
+        return self._add_or_remove(node, members)
 
-        for node in changing:
-            if node in members:
-                return RemoveServer(node)
-            if node == SPARE or self._options.changes_voters:  # Else the nemesis has removed it.
-                return AddServer(node, address_of(node, moves=self._last_request))
+    def _restoring_change(self, members: Sequence[NodeId]) -> AdminRequest | None:
+        """Remove the spare learner, or add a node that is missing."""
+        for node in sorted(set(members).symmetric_difference(self._nodes)):
+            if (request := self._add_or_remove(node, members)) is not None:
+                return request
         return None
+
+    def _add_or_remove(self, node: NodeId, members: Sequence[NodeId]) -> AdminRequest | None:
+        if node in members:
+            return RemoveServer(node)
+        if node != SPARE and not self._options.changes_voters:
+            return None  # The nemesis has removed it, and will add it again.
+        # The node comes back at another address, for which any number that changes will do.
+        return AddServer(node, address_of(node, moves=self._last_request))

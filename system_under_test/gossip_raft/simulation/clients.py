@@ -52,7 +52,9 @@ from hearsay.system_under_test.gossip_raft.simulation.process import World
 from hearsay.system_under_test.gossip_raft.simulation.scheduler import StopFlag
 from hearsay.system_under_test.gossip_raft.simulation.transport import SimulatedTransport
 
+# The times and shares of this module are guesses.
 ADMIN_TIMEOUT_S: Final = 5.0
+"""How long the administrator looks for a leader and waits for its answer."""
 GATEWAY_ADDRESS: Final = "127.0.0.1:8000"
 GATEWAY_LATENCY: Final = Nanos(MS)
 """The time of HTTP. Without it, a client could be refused again and again at the same instant."""
@@ -100,14 +102,14 @@ class Clients:
         world = self._world
         self.names.append(name)
         if through_gateway:
-            return SimulatedClient(self, name, None, timeouts, may_resend=True)
+            return SimulatedClient(self, name, timeouts, direct_client=None, may_resend=True)
         with self.loop.running():
             connections = Connections(
                 world.configuration.addresses, world.configuration.cluster, self._transport(name)
             )
             client = GrpcClient(name, connections, contact, timeouts, policy=policy)
         may_resend = policy.retries is not Retries.NONE
-        return SimulatedClient(self, name, client, timeouts, may_resend=may_resend)
+        return SimulatedClient(self, name, timeouts, direct_client=client, may_resend=may_resend)
 
     def administer(self, request: AdminRequest) -> Results | Unavailable | Lost:
         """Ask the leader for a change, and run the simulation until it has answered or not."""
@@ -120,7 +122,8 @@ class Clients:
         """Run the simulation until ``coroutine`` has ended on ``loop``; return its result."""
         done = StopFlag()
         task = self.loop.create_task(coroutine)
-        self.loop.submit(task.add_done_callback, lambda _: setattr(done, "is_set", True))
+        # This also runs a first turn of the loop, which starts the task.
+        self.loop.submit(task.add_done_callback, lambda _: done.set())
         self._world.scheduler.run(done)
         result: _Result = task.result()
         return result
@@ -166,27 +169,28 @@ class Clients:
 
 
 class SimulatedClient:
-    """A client whose operations are audited; without a ``carrier``, it uses the gateway."""
+    """A client whose operations are audited; without a ``direct_client``, it uses the gateway."""
 
     def __init__(
         self,
         clients: Clients,
         name: ClientId,
-        carrier: GrpcClient | None,
         timeouts: SessionTimeouts,
         *,
+        direct_client: GrpcClient | None,
         may_resend: bool,
     ) -> None:
         self._clients = clients
         self._name = name
-        self._carrier = carrier
-        self._has_time = timeouts.operation >= timeouts.send_margin
+        self._direct_client = direct_client
+        self._has_time_to_send = timeouts.operation >= timeouts.send_margin
+        """False if the time-out is so short that the session refuses calls without sending."""
         self._timeouts = timeouts
         self._may_resend = may_resend
 
     @property
     def last_target(self) -> None:
-        """Return nothing: a simulated run is repeated to learn where its requests went."""
+        """Return ``None``.  Live clients record which node got a call; here a replay shows that."""
 
     async def call(self, request: Request) -> CallOutcome:
         if not isinstance(request, Execute):
@@ -202,15 +206,17 @@ class SimulatedClient:
         return outcome
 
     async def _send(self, request: Request) -> CallOutcome:
-        if self._carrier is not None:
-            return await self._call(self._carrier, request)
+        if self._direct_client is not None:
+            return await self._call(self._direct_client, request)
         await sleep_for(GATEWAY_LATENCY)
         async with self._clients.gateway(self._timeouts) as gateway:
             return await self._call(gateway, request)
 
     async def _call(self, carrier: GrpcClient | GatewayService, request: Request) -> CallOutcome:
         auditor = self._clients.auditor
-        auditor.on_begin(self._name, request, may_resend=self._may_resend, has_time=self._has_time)
+        auditor.on_begin(
+            self._name, request, may_resend=self._may_resend, has_time=self._has_time_to_send
+        )
         outcome = None
         try:
             if isinstance(carrier, GrpcClient):
@@ -226,8 +232,8 @@ class SimulatedClient:
 
     async def close(self) -> None:
         self._clients.disconnect(self._name)
-        if self._carrier is not None:
-            await self._carrier.close()
+        if self._direct_client is not None:
+            await self._direct_client.close()
 
 
 async def _read_log(gateway: GatewayService) -> CallOutcome:

@@ -8,7 +8,7 @@ import random
 from collections.abc import Callable
 from dataclasses import dataclass, replace
 from pathlib import Path
-from typing import Final
+from typing import Final, NamedTuple
 
 from hearsay.base.units import MS, SECOND
 from hearsay.nemesis.conditions import (
@@ -31,8 +31,24 @@ from hearsay.system_under_test.gossip_raft.simulation.files import (
     os_error,
 )
 
+# The sizes, shares and default speeds of this module are guesses.
 ROOM_MAX_BYTES: Final = 200
 """A disk that fills up still has room for up to this many bytes, so that a write ends midway."""
+_SYNC_FAILURE_SHARE: Final = 0.5
+"""A ``FailingSync`` fails one sync, but not always the next, which is never a directory's."""
+_WRITTEN_ANYWAY_SHARE: Final = 0.3
+"""The share of the failed syncs whose data reach the disk all the same."""
+_NAME_CHANGE_SURVIVAL_SHARE: Final = 0.5
+"""The share of the unsynced creations, renames and removals that survive a power loss."""
+_SHORT_WRITE_SHARE: Final = 0.02
+"""The share of the writes that end early, as POSIX lets any write do."""
+
+
+class _Imposed(NamedTuple):
+    """An active condition, and how many operations had been slowed or failed before it began."""
+
+    condition: DiskCondition
+    affected_before: int
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -68,11 +84,10 @@ class SimulatedDisk:
         self.room_bytes: int | None = None
         self.rng: Final = rng
         self._options = options
-        self._conditions: list[tuple[DiskCondition, int]] = []
-        """The active conditions, each with the value of ``_affected`` when it was imposed."""
+        self._conditions: list[_Imposed] = []
         self._affected = 0
         """The number of operations that were slowed or failed so far."""
-        self._fails_a_sync = False
+        self._owes_failed_sync = False
         self.written_bytes = 0
 
     def sample_sync_ns(self) -> int:
@@ -94,66 +109,63 @@ class SimulatedDisk:
     # --- conditions --------------------------------------------------------------------
 
     def impose(self, condition: DiskCondition) -> None:
-        self._conditions.append((condition, self._affected))
+        self._conditions.append(_Imposed(condition, self._affected))
         if isinstance(condition, FailingSync):
-            self._fails_a_sync = True
+            self._owes_failed_sync = True
         if isinstance(condition, Full):
             self.room_bytes = self.rng.randrange(ROOM_MAX_BYTES)
 
     def lift(self, condition: DiskCondition) -> int:
         """Undo one ``impose``, if any; return how many operations were slowed or failed since."""
-        imposed = next((entry for entry in self._conditions if entry[0] == condition), None)
+        imposed = next((entry for entry in self._conditions if entry.condition == condition), None)
         if imposed is None:
             return 0
         self._conditions.remove(imposed)
         if not self._has(FailingSync()):
-            self._fails_a_sync = False
-        if not (self._has(Full()) or self._has(Full(reclaims=True))):
+            self._owes_failed_sync = False
+        if not (self._has(Full(reclaims=False)) or self._has(Full(reclaims=True))):
             self.room_bytes = None
-        _, affected_before = imposed
-        return self._affected - affected_before
+        return self._affected - imposed.affected_before
 
     def repair(self) -> None:
         """Remove all conditions; damaged or lost data stay that way."""
         while self._conditions:
-            self.lift(self._conditions[0][0])
+            self.lift(self._conditions[0].condition)
 
     def end_hiccups(self) -> None:
         self._options = replace(self._options, hiccup=0.0)
 
     def check_writable(self) -> None:
         if self._conditions and self._has(ReadOnly()):
-            raise self._failure(errno.EROFS)
+            raise self._count_failure(errno.EROFS)
 
-    def check_sync(self, file: File) -> None:
+    def maybe_fail_sync(self, file: File) -> None:
         """Raise ``OSError`` if this sync fails; its data are then on disk, or never will be."""
-        # If it were always the next sync, it would never be that of a directory.
-        if self._fails_a_sync and self.rng.random() < 0.5:
-            self._fails_a_sync = False
-            if self.rng.random() < 0.3:
+        if self._owes_failed_sync and self.rng.random() < _SYNC_FAILURE_SHARE:
+            self._owes_failed_sync = False
+            if self.rng.random() < _WRITTEN_ANYWAY_SHARE:
                 file.sync()
             file.fail_sync()
-            raise self._failure(errno.EIO)
+            raise self._count_failure(errno.EIO)
 
     def allocate(self, least_bytes: int, most_bytes: int) -> int:
         """Take as much space as there is, within the limits; raise ``OSError`` if it is less."""
         if self.room_bytes is None:
             return most_bytes
         if self.room_bytes < least_bytes:
-            raise self._failure(errno.ENOSPC)
+            raise self._count_failure(errno.ENOSPC)
         taken_bytes = min(most_bytes, self.room_bytes)
         self.room_bytes -= taken_bytes
         return taken_bytes
 
     def free(self, size_bytes: int) -> None:
-        # A plain ``Full`` disk gives no room back; one with ``reclaims`` does.
-        if self.room_bytes is not None and not self._has(Full()):
+        if self.room_bytes is not None and not self._has(Full(reclaims=False)):
             self.room_bytes += size_bytes
 
     def _has(self, condition: DiskCondition) -> bool:
         return any(active == condition for active, _ in self._conditions)
 
-    def _failure(self, number: int) -> OSError:
+    def _count_failure(self, number: int) -> OSError:
         self._affected += 1
         return os_error(number)
 
@@ -161,7 +173,9 @@ class SimulatedDisk:
 
     def lose_power(self, torn: Tearing) -> None:
         rng = self.rng
-        self.directory = self.directory.after_power_loss(rng, torn, lambda _: rng.random() < 0.5)
+        self.directory = self.directory.after_power_loss(
+            rng, torn, lambda _: rng.random() < _NAME_CHANGE_SURVIVAL_SHARE
+        )
 
     def tear_log(self) -> None:
         """Make the log end in an incomplete record, as a kill during a write may."""
@@ -187,7 +201,8 @@ class SimulatedDisk:
         name = self.rng.choice(names)
         offset = self.rng.randrange(sizes[name])
         contents[name][offset] ^= 1 << self.rng.randrange(8)
-        # The page cache is written out, or a later power loss could make that record the last.
+        # Sync everything.  Otherwise a later power loss could drop the records after the damaged
+        # one, which would then pass for a torn write.
         self.directory = Directory({name: File(data) for name, data in contents.items()})
         self.is_damaged = True
         return Evidence(f"flipped a bit of {name} at byte {offset:,}", effect=True)
@@ -201,8 +216,8 @@ class FaultyFiles(MemoryFiles):
     """The system calls of one process on a disk that may fail. Each change is a crash point.
 
     ``survives`` is called at each crash point, and returns whether the process is still alive.
-    ``on_change`` gets the name of each file that was written, renamed to or removed, and whether
-    the directory lost a name by that.
+    ``on_change`` gets the name of each file that was written, renamed to or removed.  For the
+    last two, ``on_name_lost`` gets it first.
 
     Attributes:
         has_failed: True once the disk has failed an operation, other than for lack of space.
@@ -213,18 +228,21 @@ class FaultyFiles(MemoryFiles):
         self,
         disk: SimulatedDisk,
         survives: Callable[[CrashMoment], bool],
-        on_change: Callable[[str, bool], None],
+        *,
+        on_change: Callable[[str], None],
+        on_name_lost: Callable[[str], None],
     ) -> None:
         super().__init__(disk.directory)
         self.has_failed = self.lacks_space = False
         self._disk = disk
         self._survives = survives
         self._on_change = on_change
+        self._on_name_lost = on_name_lost
         self._names: dict[File, str] = {}
 
     def open(self, path: Path, flags: int, mode: int) -> int:
         if flags & os.O_ACCMODE != os.O_RDONLY:
-            self._begin(CrashMoment.ANY)
+            self._begin_change(CrashMoment.ANY)
         if flags & os.O_CREAT and path.name not in self.directory.files:
             self._allocate(least_bytes=1, most_bytes=1)
         fd = super().open(path, flags, mode)
@@ -232,64 +250,66 @@ class FaultyFiles(MemoryFiles):
         return fd
 
     def pwrite(self, fd: int, data: memoryview, offset: int) -> int:
-        self._begin(CrashMoment.BEFORE_WRITE)
+        self._begin_change(CrashMoment.BEFORE_WRITE)
         opened, size_bytes = self.opened(fd), len(data)
-        if self._disk.rng.random() < 0.02:  # POSIX lets any write end early.
+        if self._disk.rng.random() < _SHORT_WRITE_SHARE:
             size_bytes = (size_bytes + 1) // 2
         if opened.flags & os.O_APPEND or offset + size_bytes > len(opened.file.data):
             size_bytes = self._allocate(least_bytes=1, most_bytes=size_bytes)
         super().pwrite(fd, data[:size_bytes], offset)
         self._disk.written_bytes += size_bytes
-        self._on_change(self._names[opened.file], False)
-        self._reach(CrashMoment.AFTER_WRITE)
+        self._on_change(self._names[opened.file])
+        self._pass_crash_point(CrashMoment.AFTER_WRITE)
         return size_bytes
 
     def fsync(self, fd: int) -> None:
-        self._reach(CrashMoment.BEFORE_SYNC)
+        self._pass_crash_point(CrashMoment.BEFORE_SYNC)
         try:
-            self._disk.check_sync(self.opened(fd).file)
+            self._disk.maybe_fail_sync(self.opened(fd).file)
         except OSError:
             self.has_failed = True
             raise
         super().fsync(fd)
-        self._reach(CrashMoment.AFTER_SYNC)
+        self._pass_crash_point(CrashMoment.AFTER_SYNC)
 
     def ftruncate(self, fd: int, size_bytes: int) -> None:
-        self._begin(CrashMoment.ANY)
+        self._begin_change(CrashMoment.ANY)
         self._disk.free(max(0, len(self.opened(fd).file.data) - size_bytes))
         super().ftruncate(fd, size_bytes)
 
     def posix_fallocate(self, fd: int, offset: int, size_bytes: int) -> None:
-        self._begin(CrashMoment.ANY)
+        self._begin_change(CrashMoment.ANY)
         missing_bytes = max(0, offset + size_bytes - self.opened(fd).file.reserved_bytes)
         self._allocate(missing_bytes, missing_bytes)
         super().posix_fallocate(fd, offset, size_bytes)
         self.lacks_space = False
 
     def replace(self, source: Path, target: Path) -> None:
-        self._begin(CrashMoment.BEFORE_RENAME)
+        self._begin_change(CrashMoment.BEFORE_RENAME)
         super().replace(source, target)
         self._names[self.stat(target)] = target.name
-        self._on_change(target.name, True)
-        self._reach(CrashMoment.AFTER_RENAME)
+        self._on_name_lost(target.name)
+        self._on_change(target.name)
+        self._pass_crash_point(CrashMoment.AFTER_RENAME)
 
     def unlink(self, path: Path) -> None:
-        self._begin(CrashMoment.ANY)
+        self._begin_change(CrashMoment.ANY)
         file = self.stat(path)
         self._disk.free(len(file.data) + file.reserved_bytes)
         super().unlink(path)
-        self._on_change(path.name, True)
+        self._on_name_lost(path.name)
+        self._on_change(path.name)
 
     def link(self, source: Path, target: Path) -> None:
-        self._begin(CrashMoment.ANY)
+        self._begin_change(CrashMoment.ANY)
         super().link(source, target)
 
-    def _reach(self, moment: CrashMoment) -> None:
+    def _pass_crash_point(self, moment: CrashMoment) -> None:
         if not self._survives(moment):
             raise os_error(errno.ESRCH)  # What a dead process does with this has no effect.
 
-    def _begin(self, moment: CrashMoment) -> None:
-        self._reach(moment)
+    def _begin_change(self, moment: CrashMoment) -> None:
+        self._pass_crash_point(moment)
         try:
             self._disk.check_writable()
         except OSError:

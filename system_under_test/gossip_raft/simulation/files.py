@@ -24,6 +24,10 @@ OPEN_FILES_MAX: Final = 32
 SECTOR_BYTES: Final = 32
 """Far less than a real sector, so that even a small record can lose a part in its middle."""
 
+# These are the chances, both guesses, that a torn power loss keeps what was not synced.
+_TRUNCATION_SURVIVES: Final = 0.5
+_SECTOR_SURVIVES: Final = 0.7
+
 
 class File:
     """The contents of a file: ``data`` as a process reads them, and what is on disk.
@@ -39,6 +43,7 @@ class File:
         self.reserved_bytes = 0
         self._on_disk = bytearray(data)
         self._dirty: list[tuple[int, int]] = []
+        """The (start, end) of each write since the last sync."""
         self._shortest_bytes = len(data)
         """The least size that the file has had since its last sync."""
 
@@ -58,6 +63,7 @@ class File:
 
     def sync(self) -> None:
         on_disk = self._on_disk
+        # Bytes that were cut off, and not written again, read as zeros.
         del on_disk[self._shortest_bytes :]
         on_disk += bytes(len(self.data) - len(on_disk))
         for start, end in self._dirty:
@@ -72,7 +78,7 @@ class File:
         """Return the file as a power loss would leave it; ``torn`` says what else may survive."""
         left = bytearray(self._on_disk)
         if torn:
-            if rng.random() < 0.5:
+            if rng.random() < _TRUNCATION_SURVIVES:
                 del left[self._shortest_bytes :]
             for start, end in self._surviving_ranges(rng, torn):
                 if survivor := self.data[start:end]:
@@ -81,17 +87,16 @@ class File:
         return File(left)
 
     def _surviving_ranges(self, rng: random.Random, torn: Tearing) -> Iterator[tuple[int, int]]:
-        # Of the unsynced data, False keeps nothing, "prefix" the start of each write, and "sectors"
-        # random sectors.  True leaves the choice to chance.
+        # ``True`` leaves the kind of tearing to chance.
         how = rng.choice(("prefix", "sectors", "all")) if torn is True else torn
         for start, end in self._dirty:
             if how == "sectors":
                 for sector in range(start, end, SECTOR_BYTES):
-                    if rng.random() < 0.7:
+                    if rng.random() < _SECTOR_SURVIVES:
                         yield sector, min(end, sector + SECTOR_BYTES)
             elif how == "all":
                 yield start, end
-            else:
+            else:  # A prefix of each write survives.
                 yield start, rng.randint(start, end)
 
 
@@ -160,7 +165,7 @@ class MemoryFiles:
 
     def stat(self, path: Path) -> File:
         if path in _DIRECTORIES:
-            return File()
+            return File()  # A stand-in, so that a directory can be opened and synced.
         if path.name not in self.directory.files:
             raise os_error(errno.ENOENT)
         return self.directory.files[path.name]
@@ -175,7 +180,7 @@ class MemoryFiles:
         if len(self._open) >= OPEN_FILES_MAX:
             raise os_error(errno.EMFILE)
         if flags & os.O_CREAT and path.name not in self.directory.files:
-            self.directory.change(NameChange(File(), None, path.name))
+            self.directory.change(NameChange(File(), old=None, new=path.name))
         elif flags & os.O_EXCL:
             raise os_error(errno.EEXIST)
         file, fd = self.stat(path), next(self._fds)
@@ -223,15 +228,15 @@ class MemoryFiles:
         del self._open[fd]
 
     def replace(self, source: Path, target: Path) -> None:
-        self.directory.change(NameChange(self.stat(source), source.name, target.name))
+        self.directory.change(NameChange(self.stat(source), old=source.name, new=target.name))
 
     def unlink(self, path: Path) -> None:
-        self.directory.change(NameChange(self.stat(path), path.name, None))
+        self.directory.change(NameChange(self.stat(path), old=path.name, new=None))
 
     def link(self, source: Path, target: Path) -> None:
         if target.name in self.directory.files:
             raise os_error(errno.EEXIST)
-        self.directory.change(NameChange(self.stat(source), None, target.name))
+        self.directory.change(NameChange(self.stat(source), old=None, new=target.name))
 
     def opened(self, fd: int) -> OpenFile:
         if fd not in self._open:

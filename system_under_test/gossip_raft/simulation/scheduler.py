@@ -18,12 +18,15 @@ FOREVER: Final = Nanos(2**63 - 1)
 
 
 class StopFlag:
-    """A stop flag: ``Scheduler.run`` returns once an event has set ``is_set``."""
+    """A stop flag: ``Scheduler.run`` returns once an event has set it."""
 
     __slots__ = ("is_set",)
 
     def __init__(self) -> None:
         self.is_set = False
+
+    def set(self) -> None:
+        self.is_set = True
 
 
 class Scheduler:

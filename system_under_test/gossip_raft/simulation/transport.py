@@ -6,7 +6,7 @@ import asyncio
 from collections import Counter
 from collections.abc import Callable
 from dataclasses import dataclass
-from typing import Final, Protocol
+from typing import Final, Protocol, TypeAlias
 
 import grpc
 import grpc.aio
@@ -21,12 +21,16 @@ from hearsay.system_under_test.gossip_raft.simulation.loop import SimulatedLoop
 from hearsay.system_under_test.gossip_raft.simulation.network import SimulatedNetwork
 from hearsay.system_under_test.gossip_raft.simulation.scheduler import Scheduler
 
+# These three numbers are guesses.
 DIRECT_LATENCY_NS: Final = 100 * US
 """The latency of what no fault can hit: an administrator's messages, and the ends of calls."""
 
-RARE_MESSAGES_MAX: Final = 40
+ALWAYS_ENCODED_COUNT: Final = 40
 ENCODING_INTERVAL: Final = 11
-"""The first ``RARE_MESSAGES_MAX`` messages of a kind pass the codec, and then one in this many."""
+"""The first ``ALWAYS_ENCODED_COUNT`` messages of a kind are encoded, and then one in this many."""
+
+_CallKey: TypeAlias = tuple[str, int]
+"""The caller, and the ID of its request."""
 
 
 class CallObserver(Protocol):
@@ -42,13 +46,13 @@ class CallObserver(Protocol):
 
 @dataclass(slots=True)
 class _Call:
-    """A call under way; ``handler`` is the task that serves it, on the loop ``server``."""
+    """A call under way; ``handler_task`` serves it, on ``server_loop``."""
 
     request: Message
-    caller: SimulatedLoop
+    caller_loop: SimulatedLoop
     reply: asyncio.Future[Message | None]
-    handler: asyncio.Task[None] | None = None
-    server: SimulatedLoop | None = None
+    handler_task: asyncio.Task[None] | None = None
+    server_loop: SimulatedLoop | None = None
     is_answered: bool = False
 
 
@@ -67,23 +71,23 @@ class Switchboard:
         self.network: Final = network
         self.servers: Final[dict[str, SimulatedTransport]] = {}
         self._scheduler = scheduler
-        self._calls: dict[tuple[str, int], _Call] = {}
-        self._cut_off: set[tuple[str, int]] = set()
+        self._calls: dict[_CallKey, _Call] = {}
+        self._closed_calls: set[_CallKey] = set()
         """The calls whose channels were closed."""
 
     def begin(self, call: _Call) -> None:
-        key = (call.request.source, call.request.request)
+        key = _key_of(call.request)
         self._calls[key] = call
-        self._cut_off.discard(key)  # Each administrator counts its requests from the start.
+        self._closed_calls.discard(key)  # Each administrator counts its requests from the start.
 
     def end(self, call: _Call) -> None:
-        self._calls.pop((call.request.source, call.request.request), None)
-        if call.handler is not None and call.server is not None and not call.is_answered:
-            self._submit(call.server, call.handler.cancel)
+        self._calls.pop(_key_of(call.request), None)
+        if call.handler_task is not None and call.server_loop is not None and not call.is_answered:
+            self._submit(call.server_loop, call.handler_task.cancel)
 
-    def cut_off(self, request: Message) -> None:
+    def close_call(self, request: Message) -> None:
         """Cancel the call that carries ``request``, because its caller has closed the channel."""
-        self._cut_off.add((request.source, request.request))
+        self._closed_calls.add(_key_of(request))
         if (call := self.call_of(request)) is not None:
             call.reply.cancel()
 
@@ -94,32 +98,33 @@ class Switchboard:
             self.network.send(message)
 
     def deliver(self, message: Message) -> None:
-        """Pass on a message that has crossed the network.
-
-        A request is served, or fails if its target is down.  A reply completes its call, unless its
-        channel was closed.  A reply whose call has already ended is *stray*: a node still gets it,
-        but a client does not.
-        """
+        """Pass on a message that has crossed the network."""
         server = self.servers.get(message.target)
-        if type(message.body) not in REPLIES:
-            if server is None:
-                self.fail(message)
-            else:
-                server.loop.submit(server.serve, message)
-        elif (message.target, message.request) in self._cut_off:
+        if type(message.body) in REPLIES:
+            self._deliver_reply(message, server)
+        elif server is None:  # The target is down.
+            self.fail(message)
+        else:
+            server.loop.submit(server.serve, message)
+
+    def _deliver_reply(self, reply: Message, receiver: SimulatedTransport | None) -> None:
+        key = (reply.target, reply.request)
+        if key in self._closed_calls:
             return
-        elif (call := self._calls.pop((message.target, message.request), None)) is not None:
-            call.caller.submit(_complete, call.reply, message)
-        elif server is not None and type(message.body) in PEER_REPLIES:
-            server.loop.submit(server.on_stray_reply, message)
+        call = self._calls.pop(key, None)
+        if call is not None:
+            call.caller_loop.submit(_complete, call.reply, reply)
+        elif receiver is not None and type(reply.body) in PEER_REPLIES:
+            # The call has ended, so the reply is *stray*.  Only nodes get those (guarantee 3).
+            receiver.loop.submit(receiver.on_stray_reply, reply)
 
     def call_of(self, request: Message) -> _Call | None:
-        return self._calls.get((request.source, request.request))
+        return self._calls.get(_key_of(request))
 
     def fail(self, request: Message, code: grpc.StatusCode = grpc.StatusCode.UNAVAILABLE) -> None:
         """End the call that carries ``request`` with an error, if it is still under way."""
         if (call := self.call_of(request)) is not None:
-            self._submit(call.caller, lambda: _fail(call.reply, code))
+            self._submit(call.caller_loop, lambda: _fail(call.reply, code))
 
     def confirm(self, request: Message) -> None:
         """End the call that carries ``request`` with a reply that has no content.
@@ -127,7 +132,7 @@ class Switchboard:
         Only ``AckEntries`` has such a reply, and it bypasses the faulty network.
         """
         if (call := self.call_of(request)) is not None:
-            self._submit(call.caller, lambda: _complete(call.reply, None))
+            self._submit(call.caller_loop, lambda: _complete(call.reply, None))
 
     def unanswered(self, target: str) -> list[Message]:
         """Return the requests to ``target`` whose callers wait for a reply that has not left."""
@@ -144,7 +149,7 @@ class SimulatedTransport:
     """Implements ``Transport`` for one node, client or gateway, and is its codec and server, too.
 
     It carries ``Message`` objects. ``round_trip`` first converts each to bytes and back.
-    ``may_send`` is a crash point before each message, and returns whether the process survived it.
+    ``survives_send`` is a crash point before each message; it returns whether the process lives.
     """
 
     def __init__(
@@ -155,7 +160,7 @@ class SimulatedTransport:
         loop: SimulatedLoop,
         observer: CallObserver,
         round_trip: Callable[[Message], Message],
-        may_send: Callable[[], bool] = lambda: True,
+        survives_send: Callable[[], bool] = lambda: True,
         on_stray_reply: Callable[[Message], None] = lambda _: None,
     ) -> None:
         self.loop: Final = loop
@@ -164,7 +169,7 @@ class SimulatedTransport:
         self._switchboard = switchboard
         self._observer = observer
         self._round_trip = round_trip
-        self._may_send = may_send
+        self._survives_send = survives_send
         self._handler: RequestHandler | None = None
         self._serving: set[asyncio.Task[None]] = set()
 
@@ -192,6 +197,7 @@ class SimulatedTransport:
         return message
 
     def acknowledgement(self, ack: Message) -> None:
+        """Return ``None``, the empty reply to ``AckEntries``, which ``_handle`` then confirms."""
         del ack
 
     # --- the server ----------------------------------------------------------------------
@@ -202,7 +208,7 @@ class SimulatedTransport:
         self._serving.add(handler)
         handler.add_done_callback(self._serving.discard)
         if call is not None:
-            call.handler, call.server = handler, self.loop
+            call.handler_task, call.server_loop = handler, self.loop
 
     async def stop(self, grace: float | None) -> None:
         """Let the handlers answer. The process ends next, which breaks all its connections."""
@@ -215,14 +221,14 @@ class SimulatedTransport:
             reply = await self._handler(request)
         except NoAnswer:
             # If the network has repeated the request, the other copy still serves the call.
-            if call is not None and call.handler is asyncio.current_task():
+            if call is not None and call.handler_task is asyncio.current_task():
                 self._switchboard.fail(request, grpc.StatusCode.ABORTED)
         except CodecError:
             self._switchboard.fail(request, grpc.StatusCode.INVALID_ARGUMENT)
         except Exception as error:  # noqa: BLE001  A live node would log it, which is an alarm.
             self.loop.call_exception_handler({"exception": error})
         else:
-            if self._may_send():
+            if self._survives_send():
                 if call is not None:
                     call.is_answered = True
                 if isinstance(reply, Message):
@@ -236,7 +242,7 @@ class SimulatedTransport:
         """Return whether a new connection to ``address`` would be accepted."""
         node, switchboard = node_at(address), self._switchboard
         return node in switchboard.servers and (
-            self._name == ADMIN_CLIENT_ID or switchboard.network.admits(self._name, node)
+            self._name == ADMIN_CLIENT_ID or switchboard.network.try_connect(self._name, node)
         )
 
     async def call(self, address: str, request: Message, timeout_s: float) -> Message | None:
@@ -247,7 +253,7 @@ class SimulatedTransport:
         self._observer.on_call(request, address, timeout_s)
         reply = None
         try:
-            if self._may_send():
+            if self._survives_send():
                 self._switchboard.begin(call)
                 self._switchboard.send(request)
             reply = await call.reply
@@ -268,11 +274,11 @@ class _Channel:
         self._transport = transport
         self._switchboard = switchboard
         self._address = address
-        self._requests: dict[tuple[str, int], Message] = {}
+        self._requests: dict[_CallKey, Message] = {}
         """The requests of the calls under way, by their senders and IDs."""
 
     async def call(self, request: Message, timeout_s: float) -> Message | None:
-        key = (request.source, request.request)
+        key = _key_of(request)
         self._requests[key] = request
         try:
             return await self._transport.call(self._address, request, timeout_s)
@@ -285,7 +291,7 @@ class _Channel:
 
     async def close(self) -> None:
         for request in self._requests.values():
-            self._switchboard.cut_off(request)
+            self._switchboard.close_call(request)
 
 
 class RoundTrips:
@@ -304,7 +310,7 @@ class RoundTrips:
 
     def __call__(self, message: Message) -> Message:
         count = self._counts[type(message.body)] = self._counts[type(message.body)] + 1
-        is_sampled = count <= RARE_MESSAGES_MAX or count % ENCODING_INTERVAL == 0
+        is_sampled = count <= ALWAYS_ENCODED_COUNT or count % ENCODING_INTERVAL == 0
         if not (is_sampled or self._encodes_all):
             return message
         encoded = self._codec_of(message.source).encode(message)
@@ -333,6 +339,10 @@ def address_of(node: str, *, moves: int = 0) -> str:
 
 def node_at(address: str) -> str:
     return f"n{(int(address.rpartition(':')[2]) - _FIRST_PORT) % _PORTS_PER_MOVE}"
+
+
+def _key_of(request: Message) -> _CallKey:
+    return request.source, request.request
 
 
 def _complete(reply: asyncio.Future[Message | None], message: Message | None) -> None:

@@ -131,7 +131,7 @@ class AnswersByIndex(Patched):
     """
 
     patches = (
-        Patch(Writes, "on_put", "setdefault(status,", "setdefault(status.index,"),
+        Patch(Writes, "_wait_for", "setdefault(position,", "setdefault(position.index,"),
         Patch(Writes, "on_applied", "pop(position,", "pop(position.index,"),
         Patch(Writes, "__init__", "state.step_down_callbacks.append(self._on_step_down)", ""),
     )

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from dataclasses import dataclass, field
+
 from hearsay.system_under_test.gossip_raft.core.messages import (
     Body,
     Heartbeat,
@@ -18,11 +20,23 @@ from hearsay.system_under_test.gossip_raft.simulation.audits.node_audit import (
     NodeAudit,
     NodeView,
     Summary,
+    describe_minority,
     entry_at,
     is_majority,
-    lacks_majority,
     milliseconds,
 )
+
+
+@dataclass(slots=True)
+class _Round:
+    """An election or a pre-vote that is under way; ``first_id`` is that of its first request."""
+
+    request: RequestVote
+    first_id: RequestId
+    supporters: set[str] = field(default_factory=set)
+
+    def is_for(self, term: int, *, pre_vote: bool) -> bool:
+        return self.request.term == term and self.request.pre_vote == pre_vote
 
 
 class ElectionAudit(NodeAudit):
@@ -36,11 +50,9 @@ class ElectionAudit(NodeAudit):
         has_run = self.state.id in self.auditor.latest_records
         self._promised_at = self.state.now if has_run else None
         """The time of the last promise to a leader; a restart counts as one (PROTOCOL D7)."""
-        self._postponed_at = self.state.now
+        self._timer_reset_at = self.state.now
         """The last time that the node had a reason, other than gossip, to restart its timer."""
-        self._round: tuple[RequestVote, RequestId] | None = None
-        """The request of the running election or pre-vote, and its first ID."""
-        self._supporters: set[str] = set()
+        self._round: _Round | None = None
 
     def on_message(self, message: Message) -> None:
         view, state, body = self.view, self.state, message.body
@@ -56,21 +68,22 @@ class ElectionAudit(NodeAudit):
             # The first gossip record of a message is the sender's own.
             is_from_leader = message.gossip[0].leader == message.source
             if is_from_leader and message.term == state.term:
-                self._promised_at = self._postponed_at = state.now
+                self._promised_at = self._timer_reset_at = state.now
         elif type(body) is Vote and body.granted and view.is_accepted and self._round is not None:
-            request, first_id = self._round
-            is_same_round = (body.term, body.pre_vote) == (request.term, request.pre_vote)
-            if is_same_round and message.request >= first_id:
-                self._supporters.add(message.source)
+            is_same_round = self._round.is_for(body.term, pre_vote=body.pre_vote)
+            if is_same_round and message.request >= self._round.first_id:
+                self._round.supporters.add(message.source)
 
     def on_change(self, before: Summary, after: Summary) -> None:
         if after.role is not before.role:
-            self._postponed_at = self.state.now
-        if after.term != before.term and after.vote == self.state.id:
+            self._timer_reset_at = self.state.now
+
+        has_new_term = after.term != before.term
+        if has_new_term and after.vote == self.state.id:
             self._check_election(before, after)
-        elif after.term != before.term:
+        elif has_new_term:
             self._check_adoption(before, after)
-        elif before.vote not in (None, after.vote):
+        elif before.vote is not None and after.vote != before.vote:
             raise Broken(Audit.VOTES, f"forgot its vote for {before.vote} in term {after.term}")
         if after.role is Role.LEADER and before.role is not Role.LEADER:
             self._check_victory(before, after)
@@ -79,16 +92,21 @@ class ElectionAudit(NodeAudit):
         if type(body) is Vote and body.granted:
             self._check_vote(target, body)
         # All voters get the same request object, so another object begins a new round.
-        elif type(body) is RequestVote and (self._round is None or self._round[0] is not body):
+        elif type(body) is RequestVote and (self._round is None or self._round.request is not body):
             self._check_campaign(body)
-            self._round, self._supporters = (body, request), set()
-            self._postponed_at = self.state.now
+            self._round = _Round(body, first_id=request)
+            self._timer_reset_at = self.state.now
 
     def on_tick(self) -> None:
         state, contact = self.state, self._gossip.leader_contact
-        if state.is_leader or state.has_resigned or state.disk_is_full or self._reason_to_abstain():
-            self._postponed_at = state.now
-        waited_ns = state.now - max(self._postponed_at, 0 if contact is None else contact.at_ns)
+        is_exempt = state.is_leader or state.has_resigned or state.disk_is_full
+        if is_exempt or self._reason_to_abstain() is not None:
+            self._timer_reset_at = state.now
+
+        waiting_since: int = self._timer_reset_at
+        if contact is not None:
+            waiting_since = max(waiting_since, contact.at_ns)
+        waited_ns = state.now - waiting_since
         if waited_ns > self.config.election_timeout_max_ns:
             raise Broken(
                 Audit.ELECTION_TIMER,
@@ -113,9 +131,9 @@ class ElectionAudit(NodeAudit):
 
         # A removed node must not depose a live leader (PROTOCOL D12).
         if message.source not in view.peers:
-            last = message.gossip[0].last if message.gossip else ORIGIN
+            senders_last = message.gossip[0].last if message.gossip else ORIGIN
             has_live_leader = before.role is Role.LEADER or self._has_heard_from_leader(before.term)
-            if has_live_leader or last <= before.last:
+            if has_live_leader or senders_last <= before.last:
                 raise Broken(
                     Audit.TERMS,
                     f"adopted term {after.term} from {message.source}, which is not a member,"
@@ -133,14 +151,14 @@ class ElectionAudit(NodeAudit):
 
         before = self.view.before
         if not vote.pre_vote:
-            self._postponed_at = state.now
+            self._timer_reset_at = state.now
         elif state.term == before.term and state.vote != before.vote:
             raise Broken(Audit.VOTES, f"{granted}, and recorded that as a vote")
         if not request.transfer:
             self._check_promise(granted)
 
-    def _reason_to_refuse(self, candidate: str, request: RequestVote, vote: Vote) -> str:
-        """Return why the node should not have granted ``vote``; "" if it was right to."""
+    def _reason_to_refuse(self, candidate: str, request: RequestVote, vote: Vote) -> str | None:
+        """Return why the node should not have granted ``vote``, if there is a reason."""
         state = self.state
         if (vote.term, vote.pre_vote) != (request.term, request.pre_vote):
             return f"the request was {request}"
@@ -160,30 +178,33 @@ class ElectionAudit(NodeAudit):
         return self._reason_to_abstain()
 
     def _check_campaign(self, request: RequestVote) -> None:
-        state = self.state
         asked = f"asked for {'pre-votes' if request.pre_vote else 'votes'} in term {request.term}"
         is_transfer = type(self.view.body) is TimeoutNow
-        problem = self._reason_to_abstain()
-        term = state.term + 1 if request.pre_vote else state.term
-        if (request.term, request.last) != (term, state.log.last):
-            problem = (
-                f"it is in term {state.term}, and its log ends with {entry_at(state.log.last)} and"
-                f" not with {entry_at(request.last)}"
-            )
-        elif state.disk_is_full:
-            problem = "its disk is full"
-        elif request.transfer != is_transfer:
-            problem = (
-                f"its request says wrongly that this is {'not ' if is_transfer else ''}a transfer"
-            )
-        elif request.pre_vote and self._has_heard_from_leader(state.term):
-            problem = "it has heard from a live leader within its election time-out"
+        problem = self._reason_not_to_campaign(request, is_transfer=is_transfer)
         if problem:
             raise Broken(Audit.CAMPAIGNS, f"{asked}, although {problem}")
 
         # In a transfer, the leader has given up its lease, so the promise does not bind.
         if not is_transfer:
             self._check_promise(asked)
+
+    def _reason_not_to_campaign(self, request: RequestVote, *, is_transfer: bool) -> str | None:
+        state = self.state
+        term = state.term + 1 if request.pre_vote else state.term
+        if request.term != term or request.last != state.log.last:
+            return (
+                f"it is in term {state.term}, and its log ends with {entry_at(state.log.last)} and"
+                f" not with {entry_at(request.last)}"
+            )
+        if state.disk_is_full:
+            return "its disk is full"
+        if request.transfer != is_transfer:
+            return (
+                f"its request says wrongly that this is {'not ' if is_transfer else ''}a transfer"
+            )
+        if request.pre_vote and self._has_heard_from_leader(state.term):
+            return "it has heard from a live leader within its election time-out"
+        return self._reason_to_abstain()
 
     def _check_election(self, before: Summary, after: Summary) -> None:
         """Audit the start of an election: a majority or the leader has asked for it."""
@@ -196,7 +217,7 @@ class ElectionAudit(NodeAudit):
         if after.term != before.term + 1 or not is_majority(supporters, after.membership):
             raise Broken(
                 Audit.CAMPAIGNS,
-                f"{began} with the pre-votes of {lacks_majority(supporters, after.membership)}",
+                f"{began} with the pre-votes of {describe_minority(supporters, after.membership)}",
             )
 
     def _check_victory(self, before: Summary, after: Summary) -> None:
@@ -208,16 +229,15 @@ class ElectionAudit(NodeAudit):
             raise Broken(
                 Audit.ELECTED,
                 f"became the leader of term {after.term} with the durable votes of"
-                f" {lacks_majority(supporters, before.membership)}",
+                f" {describe_minority(supporters, before.membership)}",
             )
         if after.last.term != after.term:
             raise Broken(Audit.ELECTED, f"began to lead term {after.term} without a first entry")
 
     def _supporters_of(self, term: int, *, pre_vote: bool) -> set[str]:
-        if self._round is None:
+        if self._round is None or not self._round.is_for(term, pre_vote=pre_vote):
             return set()
-        request, _ = self._round
-        return self._supporters if (request.term, request.pre_vote) == (term, pre_vote) else set()
+        return self._round.supporters
 
     def _check_promise(self, action: str) -> None:
         if self._promised_at is not None:
@@ -229,10 +249,10 @@ class ElectionAudit(NodeAudit):
                     f" by a restart, lasts for another {milliseconds(left_ns)}",
                 )
 
-    def _reason_to_abstain(self) -> str:
+    def _reason_to_abstain(self) -> str | None:
         if self.state.recovering:
             return "it has not yet recovered from the loss of its disk"
-        return "" if self.state.id in self.state.membership.voters else "it is not a voter"
+        return None if self.state.id in self.state.membership.voters else "it is not a voter"
 
     def _has_heard_from_leader(self, term: int) -> bool:
         """Return whether the node has heard from the leader of ``term`` within a time-out."""

@@ -56,7 +56,7 @@ class GossipAudit(NodeAudit):
                 old = records.get(node)
                 if old is None or _version(record) > _version(old):
                     records[node] = record
-                    self._note_contact(record)
+                    self._note_if_from_leader(record)
                 self._check_held(node)
 
         # A higher beat is a sign of life, but only for the version of the record that is held.
@@ -66,33 +66,27 @@ class GossipAudit(NodeAudit):
                 key = (digest.node, digest.incarnation)
                 if digest.beat > self._beats.get(key, 0):
                     self._beats[key] = digest.beat
-                    self._note_contact(held)
+                    self._note_if_from_leader(held)
 
     def on_change(self, before: Summary, after: Summary) -> None:
         if after.membership is before.membership:
             return
-        # A node that joins may reuse a name, so its old record must go. One batch of entries can
-        # make a node leave and join again.
-        joined = set(self.state.peers).difference(self.view.peers)
-        for node in joined.union(self.records.keys() - self.view.node.records.keys()):
-            if node in self.view.node.records:
+        # A node that joins may reuse a name, so its old record must go.
+        held = self.view.node.records
+        for node in set(self.state.peers).difference(self.view.peers):
+            if node in held:
                 raise Broken(Audit.GOSSIP_MERGE, f"kept its old record of {node}, which has joined")
-            if (forgotten := self.records.pop(node, None)) is not None:
-                self._beats.pop((node, forgotten.incarnation), None)
+
+        # Forget what the node has dropped.  One batch of entries may remove n3 and add it again:
+        # the peers are then the same as before, but its record is rightly gone.
+        for name in self.records.keys() - held.keys():
+            forgotten = self.records.pop(name)
+            self._beats.pop((name, forgotten.incarnation), None)
 
     def check_envelope(self, message: Message) -> None:
         """Audit what a message to another node says about its sender, as the node hands it over."""
         state, own = self.state, message.gossip[0]
-        claims = (message.term, own.node, own.incarnation, own.term, own.last, own.recovering)
-        facts = (
-            state.term,
-            state.id,
-            state.incarnation,
-            state.term,
-            state.log.last,
-            state.recovering,
-        )
-        if claims != facts or (own.leader == state.id) != (state.role is Role.LEADER):
+        if message.term != state.term or not self._describes_node(own):
             raise Broken(
                 Audit.GOSSIP_IS_TRUE,
                 f"is a {state.role.value} in term {state.term} whose log ends with"
@@ -114,6 +108,18 @@ class GossipAudit(NodeAudit):
                     Audit.GOSSIP_IS_TRUE, f"has just heard from {node}, but calls it unreachable"
                 )
 
+    def _describes_node(self, own: GossipRecord) -> bool:
+        state = self.state
+        claims_to_lead = own.leader == state.id
+        return (
+            own.node == state.id
+            and own.incarnation == state.incarnation
+            and own.term == state.term
+            and own.last == state.log.last
+            and own.recovering == state.recovering
+            and claims_to_lead == (state.role is Role.LEADER)
+        )
+
     def check_version(self, own: GossipRecord) -> None:
         """Audit the node's own record as it leaves: a changed record has a higher version."""
         auditor = self.auditor
@@ -128,8 +134,9 @@ class GossipAudit(NodeAudit):
             )
         auditor.latest_records[own.node] = own
 
-    def _note_contact(self, record: GossipRecord) -> None:
-        if record.leader == record.node and record.term == self.state.term:
+    def _note_if_from_leader(self, record: GossipRecord) -> None:
+        is_leader = record.leader == record.node
+        if is_leader and record.term == self.state.term:
             self.leader_contact = LeaderContact(record.term, self.state.now)
 
     def _check_held(self, node: NodeId) -> None:

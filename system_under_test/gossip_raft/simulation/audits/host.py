@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections import Counter, deque
 from collections.abc import Sequence
+from typing import Final
 
 from hearsay.system_under_test.gossip_raft.core.config import NodeConfig
 from hearsay.system_under_test.gossip_raft.core.log.log import bytes_of_commands
@@ -23,8 +24,17 @@ from hearsay.system_under_test.gossip_raft.simulation.audits.catalogue import Au
 from hearsay.system_under_test.gossip_raft.simulation.audits.node_audit import milliseconds
 from hearsay.system_under_test.gossip_raft.simulation.clock import SimulatedClock
 
+_OVERDUE_STEPS_MAX: Final = 2
+"""A message, and the write that it causes, may both come before a timer that is due."""
+
 
 class HostAudit:
+    """Follows each message of a node, to see that none is lost, reordered or made up on its way.
+
+    A message passes ``on_ready`` (the node hands it over), ``on_leave`` (the host sends it) and
+    ``on_encode``.  A request then becomes a call: ``on_call``, ``on_call_end``.
+    """
+
     def __init__(self, auditor: Auditor, config: NodeConfig, clock: SimulatedClock) -> None:
         self._auditor = auditor
         self._config = config
@@ -36,14 +46,16 @@ class HostAudit:
         self._queued_count = self._queued_bytes = 0
         """The messages that have arrived since the node last handled any, and their commands."""
         self._refused: set[tuple[str, int]] = set()
+        """The (sender, ID) of each request that the host refused because its inbox was full."""
         self._overdue_at: set[int] = set()
         """The times at which the node has gone idle although a tick was due."""
-        self._last_request = 0
+        self._last_request_id = 0
         self._open_calls: Counter[str] = Counter()
-        self._ended_calls: tuple[int, Counter[str]] = (0, Counter())
-        """The true time at which a call last ended, and the calls that ended then, by target."""
-        self._owed: dict[int, tuple[int, Message]] = {}
-        """The requests that must become calls, with the true time at which they were sent."""
+        self._last_call_end_ns = 0
+        self._calls_ended_then: Counter[str] = Counter()
+        """The calls that ended at the true time ``_last_call_end_ns``, by target."""
+        self._expected_calls: dict[int, tuple[int, Message]] = {}
+        """For the ID of each request that must become a call: (true time of sending, request)."""
         self._addresses: dict[int, str] = {}
         """The address that the log gave for the target of each request to an added node."""
 
@@ -55,14 +67,18 @@ class HostAudit:
             if type(message.body) is PutEntries:
                 self._queued_bytes += bytes_of_commands(message.body.commands)
 
-    def on_input(self, message: Message | None, now: int) -> None:
-        """Audit that the node is given ``message``, or a tick if that is ``None``."""
+    def on_tick(self, now: int) -> None:
+        self._check_clock(now)
+        self._overdue_at.clear()
+
+    def _check_clock(self, now: int) -> None:
         if now != self._clock.now():
             off = milliseconds(abs(now - self._clock.now()))
             raise Broken(Audit.TIMERS, f"acted on a time that is {off} off its monotonic clock")
-        if message is None:
-            self._overdue_at.clear()
-            return
+
+    def on_message(self, message: Message, now: int) -> None:
+        """Audit that the node is given ``message``."""
+        self._check_clock(now)
         self._queued_count = self._queued_bytes = 0
         is_request = type(message.body) not in REPLIES
         if self._refused and is_request and (message.source, message.request) in self._refused:
@@ -74,7 +90,7 @@ class HostAudit:
         if self._unsent:
             raise Broken(Audit.CALLS, f"never sent {_name(self._unsent[0])}")
         self._unsent.extend(ready.messages)
-        for sent_at, request in self._owed.values():
+        for sent_at, request in self._expected_calls.values():
             if sent_at < self._auditor.scheduler.now:
                 raise Broken(
                     Audit.CALLS,
@@ -92,8 +108,8 @@ class HostAudit:
             self._overdue_at.clear()
             return
         self._overdue_at.add(now)
-        # A message, and the write that it causes, may come before a timer that is due.
-        if len(self._overdue_at) > 2 and now - min(self._overdue_at) > interval_ns:
+        has_skipped_timer = len(self._overdue_at) > _OVERDUE_STEPS_MAX
+        if has_skipped_timer and now - min(self._overdue_at) > interval_ns:
             late = milliseconds(now - wake_at)
             raise Broken(Audit.TIMERS, f"handles messages, but its timer is {late} overdue")
 
@@ -107,6 +123,7 @@ class HostAudit:
                 message.target in self._config.members or message.target in membership.members
             )
             is_request = type(message.body) not in REPLIES
+            # An ``AckEntries`` goes to the address that the client's request has named.
             if type(message.body) is AckEntries or (has_address and is_request):
                 self._expect_call(message, membership)
             return True
@@ -134,22 +151,23 @@ class HostAudit:
 
     def _expect_call(self, request: Message, membership: Membership) -> None:
         now, target = self._auditor.scheduler.now, request.target
-        if request.request <= self._last_request:
+        if request.request <= self._last_request_id:
             raise Broken(Audit.CALLS, f"gave {_name(request)} an ID that it has used before")
-        self._last_request = request.request
+        self._last_request_id = request.request
 
         # The request must become a call, unless too many calls to its target are under way.
         # The network learns of the end of a call a little later, but at the same virtual time.
-        ended = self._ended_calls[1][target] if self._ended_calls[0] == now else 0
-        unstarted = sum(owed.target == target for _, owed in self._owed.values())
+        ended = self._calls_ended_then[target] if self._last_call_end_ns == now else 0
+        unstarted = sum(earlier.target == target for _, earlier in self._expected_calls.values())
         if self._open_calls[target] + ended + unstarted < self._auditor.limits.calls_in_flight_max:
-            self._owed[request.request] = (now, request)
+            self._expected_calls[request.request] = (now, request)
             if target not in self._config.members:  # Else the configuration has its address.
-                added = (address for node, address in membership.addresses if node == target)
-                self._addresses.update((request.request, address) for address in added)
+                for node, address in membership.addresses:
+                    if node == target:
+                        self._addresses[request.request] = address
 
     def on_call(self, request: Message, address: str, timeout_s: float) -> None:
-        self._owed.pop(request.request, None)
+        self._expected_calls.pop(request.request, None)
         expected = self._addresses.pop(request.request, address)
         if expected != address:
             raise Broken(
@@ -166,9 +184,10 @@ class HostAudit:
 
     def on_call_end(self, request: Message) -> None:
         self._open_calls[request.target] -= 1
-        if self._ended_calls[0] != self._auditor.scheduler.now:
-            self._ended_calls = (self._auditor.scheduler.now, Counter())
-        self._ended_calls[1][request.target] += 1
+        if self._last_call_end_ns != self._auditor.scheduler.now:
+            self._last_call_end_ns = self._auditor.scheduler.now
+            self._calls_ended_then.clear()
+        self._calls_ended_then[request.target] += 1
 
 
 def _name(message: Message) -> str:

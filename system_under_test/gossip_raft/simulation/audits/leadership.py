@@ -18,9 +18,9 @@ from hearsay.system_under_test.gossip_raft.simulation.audits.node_audit import (
     NodeAudit,
     NodeView,
     Summary,
+    describe_minority,
     entry_at,
     is_majority,
-    lacks_majority,
 )
 
 
@@ -33,8 +33,8 @@ class _Leadership:
         promised_at: The time of the newest heartbeat that each peer has answered in this term.
             With that answer it *promises* neither to vote nor to campaign for an election time-out.
         contact_at: The last time that each peer has shown that it hears the leader.
-        checked_since: The time from which the leader has had a chance to hear its present voters.
-        log_ends: The index of the log's last entry from each time on.
+        voters_since: The time of its first tick with the present voters; ``None`` before that.
+        log_ends: For each append, oldest first: its time, and the last index after it.
     """
 
     def __init__(self) -> None:
@@ -42,7 +42,7 @@ class _Leadership:
         self.answered: dict[str, int] = {}
         self.promised_at: dict[str, int] = {}
         self.contact_at: dict[str, int] = {}
-        self.checked_since: int | None = None
+        self.voters_since: int | None = None
         self.log_ends: list[tuple[int, int]] = []
         self.has_handed_over = False
 
@@ -60,8 +60,8 @@ class LeadershipAudit(NodeAudit):
         answered = self._leadership.answered.items()
         return {self.state.id, *(peer for peer, newest in answered if newest > after_heartbeat)}
 
-    def lease_problem(self, at_ns: int, membership: Membership) -> str:
-        """Return why the leader has no lease at the time ``at_ns``; "" if it has one."""
+    def lease_problem(self, at_ns: int, membership: Membership) -> str | None:
+        """Return why the leader has no lease at the time ``at_ns``; ``None`` if it has one."""
         if self._leadership.has_handed_over:
             return "it has asked another node to take over, so that promises bind nobody"
         config = self.config
@@ -69,16 +69,21 @@ class LeadershipAudit(NodeAudit):
         promised = self._leadership.promised_at.items()
         bound = {self.state.id, *(peer for peer, since in promised if at_ns < since + lease_ns)}
         if is_majority(bound, membership):
-            return ""
-        return f"it can be sure of the promises of {lacks_majority(bound, membership)}"
+            return None
+        return f"it can be sure of the promises of {describe_minority(bound, membership)}"
 
     def on_message(self, message: Message) -> None:
         state, leadership, peer = self.state, self._leadership, message.source
         record = self._gossip.records.get(peer)
-        if not state.is_leader or peer not in self.view.peers or not record or record.recovering:
+        if not state.is_leader or peer not in self.view.peers:
             return
+        if record is None or record.recovering:
+            return
+
         # ``hears`` says that the peer has recently heard this node, so contact goes both ways.
-        if message.hears and record.term == state.term and self.view.before.role is Role.LEADER:
+        # The vote that has just elected this node is not yet contact with a leader.
+        was_leader = self.view.before.role is Role.LEADER
+        if message.hears and record.term == state.term and was_leader:
             leadership.contact_at[peer] = state.now
 
         # The answer to a heartbeat is a promise, which counts from when the heartbeat was sent.
@@ -91,13 +96,13 @@ class LeadershipAudit(NodeAudit):
         state = self.state
         if after.role is not Role.LEADER:
             if before.role is Role.LEADER and after.term == before.term:
-                self._check_resignation()
+                self._check_step_down()
             return
         if before.role is not Role.LEADER:
             self._leadership = _Leadership()
         leadership = self._leadership
         if after.membership is not before.membership:
-            leadership.checked_since = None
+            leadership.voters_since = None
             self._check_change(before, after)
         if after.last != before.last:
             leadership.log_ends.append((state.now, after.last.index))
@@ -126,14 +131,14 @@ class LeadershipAudit(NodeAudit):
         state, leadership, config = self.state, self._leadership, self.config
         if not state.is_leader:
             return
-        if leadership.checked_since is None:
-            leadership.checked_since = state.now
+        if leadership.voters_since is None:
+            leadership.voters_since = state.now
         # The leader looks once in each heartbeat interval.
-        since = state.now - config.election_timeout_min_ns - config.heartbeat_interval_ns
-        if since <= leadership.checked_since:
+        window_start = state.now - config.election_timeout_min_ns - config.heartbeat_interval_ns
+        if window_start <= leadership.voters_since:
             return  # It has not yet had that long to hear from its voters.
-        if not is_majority(self._contacts(since), state.membership):
-            contacts = lacks_majority(self._contacts(since), state.membership)
+        if not is_majority(self._contacts(window_start), state.membership):
+            contacts = describe_minority(self._contacts(window_start), state.membership)
             raise Broken(
                 Audit.CHECK_QUORUM,
                 f"still leads, although it has heard from {contacts} in an election time-out",
@@ -147,45 +152,50 @@ class LeadershipAudit(NodeAudit):
             problem := self.lease_problem(state.now, state.membership)
         ):
             raise Broken(Audit.LEASE, f"believes that it holds a lease, although {problem}")
-        change_index = self.auditor.logs[state.log.last].change_index
-        if state.id not in state.membership.voters and state.applied_index >= change_index:
+        if self._is_removed_by(state.applied_index):
             raise Broken(Audit.MEMBERSHIP, "still leads, although its removal is committed")
 
-    def _check_resignation(self) -> None:
+    def _check_step_down(self) -> None:
         state = self.state
-        change_index = self.auditor.logs[state.log.last].change_index
-        if state.id not in state.membership.voters and state.known_commit_index >= change_index:
+        if self._is_removed_by(state.known_commit_index):
             return  # Its own removal is committed.
         if state.has_resigned:
-            return  # The check of the traces tells whether it had a reason.
+            return  # It did so on purpose, which the checkers of the traces judge.
         contacts = self._contacts(state.now - self.config.election_timeout_min_ns)
         if is_majority(contacts, state.membership):
             raise Broken(
                 Audit.CHECK_QUORUM, "stepped down, although a majority is in contact with it"
             )
 
+    def _is_removed_by(self, index: int) -> bool:
+        """Return whether the node is no voter, by an entry at or below ``index``."""
+        state = self.state
+        change_index = self.auditor.logs[state.log.last].change_index
+        return state.id not in state.membership.voters and change_index <= index
+
     def _contacts(self, since_ns: int) -> set[str]:
         contacts = self._leadership.contact_at.items()
         return {self.state.id, *(peer for peer, at in contacts if at >= since_ns)}
 
     def _check_change(self, before: Summary, after: Summary) -> None:
-        state = self.state
-        old, new = before.membership, after.membership
-        promoted = sorted(set(new.voters) - set(old.voters))
-        problem = ""
-        if self.auditor.logs[before.last].change_index > state.known_commit_index:
-            problem = "the previous change is not yet committed"
-        elif state.log.position_at(state.known_commit_index).term != state.term:
-            problem = "it has not yet committed an entry of its own term"
-        elif state.id not in old.voters:
-            problem = "its own removal is committed"
-        elif len(set(new.voters) ^ set(old.voters)) > 1 or not new.voters:
-            problem = f"the voters were {', '.join(old.voters)}"
-        elif promoted and not self._has_caught_up(promoted[0]):
-            problem = f"{promoted[0]} has not caught up"
-        if problem:
-            voters = ", ".join(new.voters) or "nobody"
+        if problem := self._reason_against_change(before, after.membership):
+            voters = ", ".join(after.membership.voters) or "nobody"
             raise Broken(Audit.MEMBERSHIP, f"made {voters} the voters, although {problem}")
+
+    def _reason_against_change(self, before: Summary, new: Membership) -> str | None:
+        state, old = self.state, before.membership
+        if self.auditor.logs[before.last].change_index > state.known_commit_index:
+            return "the previous change is not yet committed"
+        if state.log.position_at(state.known_commit_index).term != state.term:
+            return "it has not yet committed an entry of its own term"
+        if state.id not in old.voters:
+            return "its own removal is committed"
+        if len(set(new.voters) ^ set(old.voters)) > 1 or not new.voters:
+            return f"the voters were {', '.join(old.voters)}"
+        for promoted in set(new.voters) - set(old.voters):
+            if not self._has_caught_up(promoted):
+                return f"{promoted} has not caught up"
+        return None
 
     def _has_caught_up(self, learner: str) -> bool:
         record, state = self._gossip.records.get(learner), self.state

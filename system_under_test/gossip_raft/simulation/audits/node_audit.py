@@ -26,14 +26,17 @@ class Summary(NamedTuple):
     role: Role
     vote: NodeId | None
     last: Position
-    commit_index: int
+    known_commit_index: int
     membership: Membership
     snapshot: Snapshot | None
     recovering: bool
 
 
-def summarize(state: NodeState) -> tuple[Any, ...]:
-    """Return the fields of a ``Summary``, which takes longer to make than to compare."""
+def summary_fields(state: NodeState) -> tuple[Any, ...]:
+    """Return the fields of a ``Summary`` as a plain tuple, which is quicker to make.
+
+    This runs after every step, and most steps change nothing.
+    """
     return (
         state.term,
         state.role,
@@ -53,15 +56,16 @@ class NodeView:
         before: The node before the step.
         peers: Its peers before the step.
         message: The message that it has handled in the step, if any.
-        is_accepted: True if that comes from another node, and the rules let this one heed it.
-        seen_term: The highest term in that message.
+        is_accepted: True if that comes from a member, or from another node whose term this one
+            has reached.  False for the requests of clients.
+        seen_term: The highest term in that message and its gossip; 0 without a node's message.
         durable: What the node knows to be on its disk.
     """
 
     def __init__(self, node: Node, durable: DurableState, auditor: Auditor) -> None:
         self.node: Final = node
         self.auditor: Final = auditor
-        self.before = Summary(*summarize(node.state))
+        self.before = Summary(*summary_fields(node.state))
         self.peers = node.state.peers
         self.message: Message | None = None
         self.is_accepted = False
@@ -107,7 +111,7 @@ def is_majority(nodes: Iterable[str], membership: Membership) -> bool:
     return 2 * len(set(nodes).intersection(membership.voters)) > len(membership.voters)
 
 
-def lacks_majority(nodes: Iterable[str], membership: Membership) -> str:
+def describe_minority(nodes: Iterable[str], membership: Membership) -> str:
     """Return the words for too few ``nodes``: "only n0 of the voters n0, n1, n2"."""
     counted = ", ".join(sorted(set(nodes).intersection(membership.voters)))
     who = f"only {counted}" if counted else "none"

@@ -24,7 +24,7 @@ from hearsay.system_under_test.gossip_raft.simulation.audits.node_audit import (
     NodeAudit,
     NodeView,
     Summary,
-    summarize,
+    summary_fields,
 )
 from hearsay.system_under_test.gossip_raft.simulation.audits.replication import (
     PullingAudit,
@@ -58,16 +58,17 @@ class ProcessAuditor:
         self._files = files
         self._loop = loop
         self._durability = DurabilityAudit(auditor, config, disk, files, loop)
-        self._host: Final = HostAudit(auditor, config, clock)
+        self._host_audit: Final = HostAudit(auditor, config, clock)
         self._sends_seen = 0
         """The number of messages in the node's outbox that the audits have seen."""
         self._events_seen = 0
+        """The number of trace events in the outbox that belong to earlier steps."""
 
     def audit(self, audit: Callable[..., None], *args: Any) -> None:
         if self._loop.is_alive:
             self._auditor.run(self._name, audit, *args)
 
-    def audit_step(self, audit: Callable[..., None], output: Outbox | Ready, *args: Any) -> None:
+    def audit_step(self, audit: Callable[..., None], *args: Any, output: Outbox | Ready) -> None:
         """Audit a step of the node; ``output`` has its events, after those of earlier steps."""
         if self._loop.is_alive:
             events = output.state_events[self._events_seen :]
@@ -91,15 +92,15 @@ class ProcessAuditor:
     def on_encode(
         self, message: Message, encode_and_decode: Callable[[Message], Message]
     ) -> Message:
-        self.audit(self._host.on_encode, message)
+        self.audit(self._host_audit.on_encode, message)
         return self._auditor.pass_through_codec(message, encode_and_decode)
 
     def on_call(self, request: Message, address: str, timeout_s: float) -> None:
-        self.audit(self._host.on_call, request, address, timeout_s)
+        self.audit(self._host_audit.on_call, request, address, timeout_s)
 
     def on_call_end(self, request: Message, reply: Message | None) -> None:
         del reply
-        self.audit(self._host.on_call_end, request)
+        self.audit(self._host_audit.on_call_end, request)
 
     # --- the steps; each is called through ``audit`` -------------------------------------------
 
@@ -119,32 +120,33 @@ class ProcessAuditor:
             leadership,
             RequestAudit(view, leadership, lambda: self._files.lacks_space),
         )
-        self._on_message = _overridden(audits, "on_message")
-        self._on_change = _overridden(audits, "on_change")
-        self._on_send = _overridden(audits, "on_send")
-        self._on_tick = _overridden(audits, "on_tick")
-        self._on_ready = _overridden(audits, "on_ready")
+        self._message_checks = _overridden(audits, "on_message")
+        self._change_checks = _overridden(audits, "on_change")
+        self._send_checks = _overridden(audits, "on_send")
+        self._tick_checks = _overridden(audits, "on_tick")
+        self._ready_checks = _overridden(audits, "on_ready")
 
     def on_arrival(self, messages: tuple[Message, ...]) -> None:
-        self._host.on_arrival(messages)
+        self._host_audit.on_arrival(messages)
 
     def after_step(self, message: Message, now: Nanos) -> None:
-        self._host.on_input(message, now)
+        self._host_audit.on_message(message, now)
         view = self._view
         view.message = message
         is_member = message.source in view.peers
-        if is_member or type(message.body) not in CLIENT_REQUESTS:
+        is_from_node = is_member or type(message.body) not in CLIENT_REQUESTS
+        if is_from_node:
             view.seen_term = max([message.term, *[record.term for record in message.gossip]])
             # The step is over, so a node that has heeded a non-member has adopted its term by now.
             view.is_accepted = is_member or self.node.state.term >= view.seen_term
-        for on_message in self._on_message:
+        for on_message in self._message_checks:
             on_message(message)
         self._end_step()
 
     def after_tick(self, now: Nanos) -> None:
-        self._host.on_input(None, now)
+        self._host_audit.on_tick(now)
         self._end_step()
-        for on_tick in self._on_tick:
+        for on_tick in self._tick_checks:
             on_tick()
         self._durability.on_tick(self._view)
 
@@ -162,17 +164,17 @@ class ProcessAuditor:
         # rest.
         unseen = messages[self._sends_seen :]
         self._end_step([(message.target, message.request, message.body) for message in unseen])
-        self._host.on_ready(ready)
+        self._host_audit.on_ready(ready)
         if messages or ready.persist is not None:
             self._durability.on_ready(self._view, ready)
-            for on_ready in self._on_ready:
+            for on_ready in self._ready_checks:
                 on_ready()
             for message in messages:
                 if message.gossip:
                     self._gossip.check_envelope(message)
 
     def on_leave(self, message: Message) -> None:
-        if self._host.on_leave(message, self.node.membership):
+        if self._host_audit.on_leave(message, self.node.membership):
             self._durability.on_message_sent()
             if message.gossip:
                 self._gossip.check_version(message.gossip[0])
@@ -181,17 +183,18 @@ class ProcessAuditor:
         """Audit what the step has changed and sent; by default, the sends are in the outbox."""
         view, state = self._view, self.node.state
         before = after = view.before
-        if (fields := summarize(state)) != before:
+        if (fields := summary_fields(state)) != before:
             after = Summary(*fields)
-            for on_change in self._on_change:
+            for on_change in self._change_checks:
                 on_change(before, after)
 
         if sends is None:
             sends = state.outbox.sends[self._sends_seen :]
         for send in sends:
-            for on_send in self._on_send:
+            for on_send in self._send_checks:
                 on_send(*send)
 
+        # After ``take_ready`` the outbox is empty, so both counts begin again at 0.
         self._sends_seen = len(state.outbox.sends)
         self._events_seen = len(state.outbox.state_events)
         view.before, view.peers = after, state.peers
@@ -204,47 +207,47 @@ def _overridden(audits: Iterable[NodeAudit], name: str) -> list[Callable[..., No
 
 
 class _ObservedNode(Node):
-    def __init__(self, auditor: ProcessAuditor, *args: Any, **options: Any) -> None:
+    def __init__(self, process: ProcessAuditor, *args: Any, **options: Any) -> None:
         super().__init__(*args, **options)
-        self._auditor = auditor
+        self._process = process
 
     def step(self, message: Message, now: Nanos) -> None:
         super().step(message, now)
-        self._auditor.audit_step(self._auditor.after_step, self._state.outbox, message, now)
+        self._process.audit_step(self._process.after_step, message, now, output=self._state.outbox)
 
     def tick(self, now: Nanos) -> None:
         super().tick(now)
-        self._auditor.audit_step(self._auditor.after_tick, self._state.outbox, now)
+        self._process.audit_step(self._process.after_tick, now, output=self._state.outbox)
 
     def on_persisted(self, duration: Nanos) -> None:
         super().on_persisted(duration)
-        self._auditor.audit_step(self._auditor.after_persisted, self._state.outbox)
+        self._process.audit_step(self._process.after_persisted, output=self._state.outbox)
 
     def apply(self, entry: Entry) -> None:
         super().apply(entry)
-        self._auditor.audit_step(self._auditor.after_apply, self._state.outbox, entry)
+        self._process.audit_step(self._process.after_apply, entry, output=self._state.outbox)
 
     def take_ready(self) -> Ready:
         ready = super().take_ready()
-        self._auditor.audit_step(self._auditor.after_ready, ready, ready)
+        self._process.audit_step(self._process.after_ready, ready, output=ready)
         return ready
 
 
 class _ObservedHost(Host):
-    def __init__(self, auditor: ProcessAuditor, *args: Any, **options: Any) -> None:
+    def __init__(self, process: ProcessAuditor, *args: Any, **options: Any) -> None:
         super().__init__(*args, **options)
-        self._auditor = auditor
+        self._process = process
 
     def receive(self, *messages: Message) -> None:
-        self._auditor.audit(self._auditor.on_arrival, messages)
+        self._process.audit(self._process.on_arrival, messages)
         super().receive(*messages)
 
 
 class _ObservedNetwork:
-    def __init__(self, auditor: ProcessAuditor, network: Network) -> None:
-        self._auditor = auditor
+    def __init__(self, process: ProcessAuditor, network: Network) -> None:
+        self._process = process
         self._network = network
 
     def send(self, message: Message) -> None:
-        self._auditor.audit(self._auditor.on_leave, message)
+        self._process.audit(self._process.on_leave, message)
         self._network.send(message)

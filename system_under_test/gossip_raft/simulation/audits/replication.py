@@ -31,14 +31,16 @@ from hearsay.system_under_test.gossip_raft.simulation.audits.node_audit import (
     NodeAudit,
     NodeView,
     Summary,
+    describe_minority,
     entry_at,
     is_majority,
-    lacks_majority,
     milliseconds,
 )
 
 STATE_INTERVAL: Final = 16
-"""States are compared at each snapshot, and at every index that is a multiple of this."""
+"""States are compared at each snapshot, and at every index that is a multiple of this; a guess."""
+_PULL_SLACK: Final = 2
+"""A follower may be idle for this many times as long as its time-outs explain; a guess."""
 
 
 class ReplicationAudit(NodeAudit):
@@ -65,7 +67,7 @@ class ReplicationAudit(NodeAudit):
             self._check_log(before, after)
         if after.last != before.last or after.membership is not before.membership:
             self._check_membership()
-        if after.commit_index != before.commit_index and not is_installed:
+        if after.known_commit_index != before.known_commit_index and not is_installed:
             self._check_commit(before, after)
         if after.snapshot is not before.snapshot:
             self._check_snapshot()
@@ -93,10 +95,13 @@ class ReplicationAudit(NodeAudit):
 
     def on_applied(self, entry: Entry) -> None:
         auditor = self.auditor
-        if entry.index > auditor.applied_index:
+        is_first_to_apply = entry.index > auditor.applied_index
+        if is_first_to_apply:
             auditor.applied_index = entry.index
-            self._check_sessions(entry)
+            self._record_session(entry)
         if entry.index % STATE_INTERVAL == 0:
+            if is_first_to_apply:  # The other nodes are compared with this one.
+                self._check_sessions(entry.index)
             self._check_state()
 
     # --- answers to pulls ----------------------------------------------------------------
@@ -138,28 +143,30 @@ class ReplicationAudit(NodeAudit):
     # --- the log -------------------------------------------------------------------------
 
     def _check_log(self, before: Summary, after: Summary) -> None:
-        body, log = self.view.body, self.state.log
         if after.last.index <= before.last.index:
             self._check_truncation(before, after)
         elif after.role is Role.LEADER:
             self._record_proposals(before)
-        elif type(body) is not PulledEntries or body.previous != before.last:
-            raise Broken(
-                Audit.PULLS,
-                f"appended entries that no source sent to follow {entry_at(before.last)}",
-            )
         else:
-            previous = before.last
-            for entry in log.entries_after(previous.index, len(log)):
-                position = Position(entry.term, entry.index)
-                known = self.auditor.logs.get(position)
-                if known is None or known.previous != previous or known.entry != entry:
-                    raise Broken(
-                        Audit.PULLS,
-                        f"appended {entry_at(position)} after {entry_at(previous)}, which no leader"
-                        " has done",
-                    )
-                previous = position
+            self._check_pulled_entries(before)
+
+    def _check_pulled_entries(self, before: Summary) -> None:
+        body, log, previous = self.view.body, self.state.log, before.last
+        if type(body) is not PulledEntries or body.previous != previous:
+            raise Broken(
+                Audit.PULLS, f"appended entries that no source sent to follow {entry_at(previous)}"
+            )
+
+        for entry in log.entries_after(previous.index, len(log)):
+            position = Position(entry.term, entry.index)
+            known = self.auditor.logs.get(position)
+            if known is None or known.previous != previous or known.entry != entry:
+                raise Broken(
+                    Audit.PULLS,
+                    f"appended {entry_at(position)} after {entry_at(previous)}, which no leader"
+                    " has done",
+                )
+            previous = position
 
     def _record_proposals(self, before: Summary) -> None:
         logs, log, previous = self.auditor.logs, self.state.log, before.last
@@ -167,7 +174,7 @@ class ReplicationAudit(NodeAudit):
             position = Position(entry.term, entry.index)
             if entry.term != self.state.term or position in logs:
                 raise Broken(Audit.PULLS, f"leads, but appended {entry_at(position)}, an old one")
-            _, _, membership, change_index = logs[previous]
+            membership, change_index = logs[previous].membership, logs[previous].change_index
             for command in entry.commands:
                 if isinstance(command, SetMembership):
                     membership, change_index = command.membership, entry.index
@@ -179,9 +186,11 @@ class ReplicationAudit(NodeAudit):
         dropped = f"dropped its entries after {after.last.index}, up to {entry_at(before.last)}"
         if type(body) is not PullMismatch or body.last.term <= before.last.term:
             raise Broken(Audit.TRUNCATION, f"{dropped}, although no source has shown a newer log")
-        first = self.auditor.ancestor(before.last, after.last.index + 1)
-        if first == self.auditor.ancestor(body.last, first.index):
-            raise Broken(Audit.TRUNCATION, f"{dropped}, although its source has {entry_at(first)}")
+        first_dropped = self.auditor.ancestor(before.last, after.last.index + 1)
+        if first_dropped == self.auditor.ancestor(body.last, first_dropped.index):
+            raise Broken(
+                Audit.TRUNCATION, f"{dropped}, although its source has {entry_at(first_dropped)}"
+            )
 
     def _check_membership(self) -> None:
         expected = self.auditor.logs[self.state.log.last].membership
@@ -195,9 +204,11 @@ class ReplicationAudit(NodeAudit):
     # --- commits -------------------------------------------------------------------------
 
     def _check_commit(self, before: Summary, after: Summary) -> None:
-        if after.commit_index < before.commit_index:
-            raise Broken(Audit.COMMIT_POINT, f"moved its commit index back to {after.commit_index}")
-        position = self.state.log.position_at(after.commit_index)
+        if after.known_commit_index < before.known_commit_index:
+            raise Broken(
+                Audit.COMMIT_POINT, f"moved its commit index back to {after.known_commit_index}"
+            )
+        position = self.state.log.position_at(after.known_commit_index)
         is_committed = self.auditor.is_committed(position)
         # A leader decides a commit itself.  But the vote that has just elected a node may also have
         # told it of an earlier leader's commit, which it took as a follower would.
@@ -217,7 +228,11 @@ class ReplicationAudit(NodeAudit):
             )
 
     def _provable_index(self, before: Summary) -> int:
-        """Return up to which index the message shows the log to be committed (PROTOCOL D5)."""
+        """Return up to which index the message shows the log to be committed (PROTOCOL D5).
+
+        A commit point in the term of our last entry does so, because one leader wrote both.  So
+        does the commit point in a pull's answer that continues our log.
+        """
         if (message := self.view.message) is None:
             return 0
         commits = [
@@ -239,7 +254,8 @@ class ReplicationAudit(NodeAudit):
             and record.last.index >= position.index
             and not record.recovering
         }
-        if durable.base.index + len(durable.log) >= position.index:
+        durable_last_index = durable.base.index + len(durable.log)
+        if durable_last_index >= position.index:
             holders.add(state.id)
 
         committed = self._describe_commit(position)
@@ -248,18 +264,19 @@ class ReplicationAudit(NodeAudit):
         if not is_majority(holders, state.membership):
             raise Broken(
                 Audit.COMMIT,
-                f"{committed}, although {lacks_majority(holders, state.membership)} had reported it"
-                " as durable in that term",
+                f"{committed}, although {describe_minority(holders, state.membership)} had"
+                " reported it as durable in that term",
             )
 
     def _extend_committed_log(self, position: Position) -> None:
         """Record a leader's commit point, which must extend what any leader has committed."""
         state, auditor = self.state, self.auditor
-        known = min(position.index, len(auditor.committed) - 1)
-        if auditor.ancestor(position, known) != auditor.committed[known]:
-            lacking = entry_at(auditor.committed[known])
+        common_index = min(position.index, len(auditor.committed) - 1)
+        if auditor.ancestor(position, common_index) != auditor.committed[common_index]:
+            lacking = entry_at(auditor.committed[common_index])
             raise Broken(Audit.COMMIT, f"{self._describe_commit(position)}, but lacks {lacking}")
-        auditor.committed.extend(map(state.log.position_at, range(known + 1, position.index + 1)))
+        new_indexes = range(common_index + 1, position.index + 1)
+        auditor.committed.extend(map(state.log.position_at, new_indexes))
 
     def _describe_commit(self, position: Position) -> str:
         return f"committed {entry_at(position)} as the leader of term {self.state.term}"
@@ -270,17 +287,18 @@ class ReplicationAudit(NodeAudit):
         assert after.snapshot is not None
         position = after.snapshot.position
         installed = f"installed a snapshot up to {entry_at(position)}"
-        if position.index <= before.commit_index:
+        if position.index <= before.known_commit_index:
             raise Broken(
-                Audit.SNAPSHOTS, f"{installed}, although it had committed {before.commit_index}"
+                Audit.SNAPSHOTS,
+                f"{installed}, although it had committed {before.known_commit_index}",
             )
         has_entry = self.auditor.ancestor(before.last, position.index) == position
         last = before.last if has_entry else position
-        if after.last != last or after.commit_index != position.index:
+        if after.last != last or after.known_commit_index != position.index:
             raise Broken(
                 Audit.SNAPSHOTS,
                 f"{installed}. Its log should now end with {entry_at(last)}, but ends with"
-                f" {entry_at(after.last)}, and its commit index is {after.commit_index}",
+                f" {entry_at(after.last)}, and its commit index is {after.known_commit_index}",
             )
 
     def _check_snapshot(self) -> None:
@@ -307,20 +325,20 @@ class ReplicationAudit(NodeAudit):
             raise Broken(Audit.SNAPSHOTS, f"{has} that differs from an earlier one: {problem}")
         self._check_state()
 
-    def _check_sessions(self, entry: Entry) -> None:
-        """Compare the sessions with the log, since all nodes would forget the same ones."""
-        sequences, machine = self.auditor.sequences, self.view.node.machine
+    def _record_session(self, entry: Entry) -> None:
+        sequences = self.auditor.sequences
         if (session := entry.session) is not None:
             sequences[session.client] = max(session.sequence, sequences.get(session.client, 0))
-        if entry.index % STATE_INTERVAL != 0:
-            return
 
-        for client, sequence in sequences.items():
+    def _check_sessions(self, index: int) -> None:
+        """Compare the sessions with the log, since all nodes would forget the same ones."""
+        machine = self.view.node.machine
+        for client, sequence in self.auditor.sequences.items():
             answer = machine.cached_answer(client)
             if answer is None or answer.sequence != sequence:
                 raise Broken(
                     Audit.SESSIONS_ARE_KEPT,
-                    f"has forgotten request {sequence} of {client} at index {entry.index}, and"
+                    f"has forgotten request {sequence} of {client} at index {index}, and"
                     " would execute a retry of it again",
                 )
 
@@ -365,13 +383,15 @@ class PullingAudit(NodeAudit):
             return
         self._idle_intervals.add(state.now // config.heartbeat_interval_ns)
         # A pull may go unanswered, and its source is then avoided for at most an election time-out.
-        limit_ns = config.pull_wait_ns + config.request_timeout_ns + config.election_timeout_max_ns
-        if len(self._idle_intervals) * config.heartbeat_interval_ns > 2 * limit_ns:
+        retry_ns = config.pull_wait_ns + config.request_timeout_ns + config.election_timeout_max_ns
+        limit_ns = _PULL_SLACK * retry_ns
+        idle_ns = len(self._idle_intervals) * config.heartbeat_interval_ns
+        if idle_ns > limit_ns:
             reason = "its leader" if source == state.leader else "which is ahead of it"
             raise Broken(
                 Audit.PULLING,
                 f"is in contact with {source}, {reason}, but has not pulled for"
-                f" {milliseconds(2 * limit_ns)}",
+                f" {milliseconds(limit_ns)}",
             )
 
     def _is_source(self, node: NodeId) -> bool:
@@ -413,18 +433,19 @@ class RecoveryAudit(NodeAudit):
                     self._target_index = record.commit.index
 
     def on_change(self, before: Summary, after: Summary) -> None:
-        state = self.state
-        if after.recovering or not before.recovering:
-            return
-        problem = ""
-        if uninformed := sorted(set(state.peers) - self._informed):
-            problem = f"{', '.join(uninformed)} had not shown that they know its new incarnation"
-        elif self._target_index is None or state.commit_index < self._target_index:
-            problem = "it had not reached a commit point that the leader announced after that"
-        elif state.recovery_term < state.term:
-            problem = f"it would vote again in term {state.term}"
-        if problem:
+        has_recovered = before.recovering and not after.recovering
+        if has_recovered and (problem := self._reason_to_keep_recovering()):
             raise Broken(Audit.RECOVERY, f"ended its recovery from a lost disk, although {problem}")
+
+    def _reason_to_keep_recovering(self) -> str | None:
+        state = self.state
+        if uninformed := sorted(set(state.peers) - self._informed):
+            return f"{', '.join(uninformed)} had not shown that they know its new incarnation"
+        if self._target_index is None or state.commit_index < self._target_index:
+            return "it had not reached a commit point that the leader announced after that"
+        if state.recovery_term < state.term:
+            return f"it would vote again in term {state.term}"
+        return None
 
     def _is_current(self, digest: Digest) -> bool:
         return (digest.node, digest.incarnation) == (self.state.id, self.state.incarnation)

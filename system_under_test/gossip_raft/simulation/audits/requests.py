@@ -32,9 +32,9 @@ from hearsay.system_under_test.gossip_raft.simulation.audits.node_audit import (
     NodeAudit,
     NodeView,
     Summary,
+    describe_minority,
     entry_at,
     is_majority,
-    lacks_majority,
 )
 
 _AUDITED = frozenset({PutEntries, ReadKeys, AddServer, RemoveServer, TransferLeadership})
@@ -74,6 +74,7 @@ class RequestAudit(NodeAudit):
         body, state = message.body, self.state
         if type(body) not in _AUDITED:
             return
+        # Changes of the membership have no time limit, and so lack this field.
         limit_ns = getattr(body, "expires_in", None)
         if type(body) is TransferLeadership:
             limit_ns = self.config.election_timeout_min_ns
@@ -87,8 +88,8 @@ class RequestAudit(NodeAudit):
         )
 
     def on_change(self, before: Summary, after: Summary) -> None:
-        is_leader = before.role is after.role is Role.LEADER
-        if is_leader and after.last != before.last and self._is_transferring():
+        stays_leader = before.role is Role.LEADER and after.role is Role.LEADER
+        if stays_leader and after.last != before.last and self._has_waiting_transfer():
             raise Broken(Audit.TRANSFER, f"appended {entry_at(after.last)} during a transfer")
 
     def on_send(self, target: str, request: RequestId, body: Body) -> None:
@@ -98,16 +99,19 @@ class RequestAudit(NodeAudit):
         elif type(body) is AckEntries:
             self._check_answer(self._pop_write(body.session, body.answer), body.answer)
         elif type(body) is PutEntries:
-            if type(self.view.body) is PutEntries and body != self.view.body:
-                problem = difference(self.view.body, body, "request")
-                raise Broken(Audit.SESSIONS, f"changed a write as it forwarded it: {problem}")
-            forwarded = self._pop_write(body.session, Forwarded(self.state.id)).message
-            # A write may be forwarded only as it arrives, and only from a client.  If n1 forwards
-            # it to n2, which does not lead, n2 must refuse it, or it could go round in a loop.
-            if forwarded is not self.view.message or forwarded.source in self.view.peers:
-                raise Broken(
-                    Audit.ANSWERS, "forwarded a write that was forwarded or accepted before"
-                )
+            self._check_forwarding(body)
+
+    def _check_forwarding(self, write: PutEntries) -> None:
+        if type(self.view.body) is PutEntries and write != self.view.body:
+            problem = difference(self.view.body, write, "request")
+            raise Broken(Audit.SESSIONS, f"changed a write as it forwarded it: {problem}")
+
+        # A write may be forwarded only as it arrives, and only from a client.  If n1 forwards it to
+        # n2, which does not lead, n2 must refuse it, or it could go round in a loop.
+        original = self._pop_write(write.session, Forwarded(self.state.id)).message
+        has_just_arrived = original is self.view.message
+        if not has_just_arrived or original.source in self.view.peers:
+            raise Broken(Audit.ANSWERS, "forwarded a write that was forwarded or accepted before")
 
     def on_tick(self) -> None:
         # The node looks once in each heartbeat interval.
@@ -129,19 +133,21 @@ class RequestAudit(NodeAudit):
                     )
 
         # On a follower this harms nobody until it is elected again, which a short run seldom sees.
-        if state.is_transferring and not self._is_transferring():
+        if state.is_transferring and not self._has_waiting_transfer():
             raise Broken(Audit.REFUSALS, "would still refuse writes, although its transfer is over")
         for kind, limit in (
             (PutEntries, config.writes_waiting_max),
             (ReadKeys, config.reads_waiting_max),
         ):
+            # The first test only saves the time of counting.
             if len(self._waiting) > limit and self._count(kind) > limit:
                 raise Broken(Audit.REFUSALS, f"lets more than {limit} of {kind.__name__} wait")
 
     def _pop_write(self, session: Session, answer: Body) -> _Request:
-        """Remove a write of ``session`` that may be forwarded; prefer one that has just come.
+        """Remove a write of ``session`` that has ``acknowledge_to``; prefer the newest arrival.
 
         Its answer names only the session, and after a retry several copies of the write may wait.
+        ``answer`` is only for the message if there is none.
         """
         writes = [
             key
@@ -216,11 +222,11 @@ class RequestAudit(NodeAudit):
                 f"{answered} as of index {values.index}, although a node had applied index"
                 f" {waiting.applied_index} when the read arrived",
             )
-        if problem := self._unconfirmed_reason(waiting, is_lease=is_lease):
-            raise Broken(Audit.CONFIRMED_READS, f"{answered}, although {problem}")
+        if reason := self._unconfirmed_reason(waiting, is_lease=is_lease):
+            raise Broken(Audit.CONFIRMED_READS, f"{answered}, although {reason}")
 
-    def _unconfirmed_reason(self, waiting: _Request, *, is_lease: bool) -> str:
-        """Return why the node could not be sure that it led during the read; "" if it could."""
+    def _unconfirmed_reason(self, waiting: _Request, *, is_lease: bool) -> str | None:
+        """Return why the node could not be sure that it led during the read, if it could not."""
         state, leadership, membership = self.state, self._leadership, self.view.before.membership
         if not state.is_leader:
             return "it is not the leader"
@@ -231,10 +237,12 @@ class RequestAudit(NodeAudit):
 
         confirmers = leadership.confirmers(waiting.last_heartbeat)
         if is_majority(confirmers, membership):
-            return ""
-        if is_lease and not leadership.lease_problem(waiting.arrived_ns, membership):
-            return ""
-        return f"{lacks_majority(confirmers, membership)} had confirmed it since the read arrived"
+            return None
+        if is_lease and leadership.lease_problem(waiting.arrived_ns, membership) is None:
+            return None
+        return (
+            f"{describe_minority(confirmers, membership)} had confirmed it since the read arrived"
+        )
 
     def _may_refuse(self, put: PutEntries) -> bool:
         state, config = self.state, self.config
@@ -242,7 +250,7 @@ class RequestAudit(NodeAudit):
         has_expired = put.expires_in is not None and put.expires_in <= 0
         if has_expired or size_bytes > config.request_bytes_max:
             return True
-        if self._lacks_space() or self._is_transferring():
+        if self._lacks_space() or self._has_waiting_transfer():
             return True
         if self._count(PutEntries) >= config.writes_waiting_max:
             return True
@@ -263,7 +271,7 @@ class RequestAudit(NodeAudit):
                 Audit.REFUSALS, f"refused {_name(waiting)} for an untrue reason: {refusal.reason}"
             )
 
-    def _is_transferring(self) -> bool:
+    def _has_waiting_transfer(self) -> bool:
         return any(
             type(waiting.message.body) is TransferLeadership and waiting.term == self.state.term
             for waiting in self._waiting.values()

@@ -110,7 +110,7 @@ def test_unsynced_data_survive_whole_in_part_or_with_holes() -> None:
 
 def faulty(seed: int = 0) -> tuple[SimulatedDisk, FaultyFiles, FileOps]:
     disk = SimulatedDisk(random.Random(seed), DiskOptions())
-    calls = FaultyFiles(disk, lambda _: True, lambda *_: None)
+    calls = FaultyFiles(disk, lambda _: True, on_change=lambda _: None, on_name_lost=lambda _: None)
     files = calls.file_ops()
     put(files, HERE / "log", b"a")
     files.sync_directory(HERE)
