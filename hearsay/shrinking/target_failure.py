@@ -46,7 +46,7 @@ def target_signature(
 def violation_timing(
     signature: str, verdicts: Mapping[str, Verdict], events: Sequence[Event]
 ) -> ViolationTiming | None:
-    """Return when a run first showed the signature ``signature``; ``None`` if it did not."""
+    """Return when a run first showed ``signature``; ``None`` if it did not."""
     by_name = {str(name): anomalies for name, anomalies in by_signature(verdicts).items()}
     anomalies = by_name.get(signature)
     if not anomalies:

@@ -9,7 +9,7 @@ themselves are made by four parts, of which each node has its own:
 - ``PowerSupply`` discards what the node has not synced.
 - ``DataFiles`` damages files while the node is down.
 
-Two kinds of trouble are excused:
+A node is not blamed for two kinds of trouble:
 
 1. An *injected error*. Suppose that a write of n0 fails with ENOSPC. From then on its exit and
    its *alarms* (log lines that would fail the run) are explained. That ends when its process
@@ -17,7 +17,7 @@ Two kinds of trouble are excused:
 2. A *refusal*: a node with damaged files exits or does not become ready, without a sign of a
    bug. The damage is then undone if possible, and the node is started again.
 
-A *CPU fault*, such as a segmentation fault, is never excused. A *bypass* is data that the nodes
+A *CPU fault*, such as a segmentation fault, is always its own. A *bypass* is data that the nodes
 keep outside their directories, where these faults cannot reach them.
 """
 
@@ -267,7 +267,7 @@ class Disks(NodeHooks):
             supply.close()
 
     async def on_stop(self, node: NodeId) -> None:
-        self._end_excuse_for_good(node)
+        self._forget_all_errors(node)
         if self._shared:
             await asyncio.to_thread(self._stop_supplies, node)
 
@@ -277,7 +277,7 @@ class Disks(NodeHooks):
             self._shared.on_node_stop(node)
 
     async def start(self, node: NodeId, start: Callable[[], Awaitable[None]]) -> None:
-        """Start ``node`` by calling ``start``, and excuse a failure that its disk explains."""
+        """Start ``node`` by calling ``start``, and tolerate a failure that its disk explains."""
         if self._is_damaged(node) and not self._nodes.is_running(node):
             outlives = getattr(self._nodes.guarded.system, "outlives_removal", False)
             # A removed node may exit whatever its files hold, so an exit would not show that it
@@ -292,8 +292,8 @@ class Disks(NodeHooks):
             await start()
         except ProcessFailed as failure:
             if is_cpu_fault(failure):
-                self._end_excuse_for_good(node)  # No disk error excuses that, so it is raised next.
-            if not self._has_excuse(node):
+                self._forget_all_errors(node)  # No disk error explains that, so it is raised next.
+            if not self._has_recent_error(node):
                 raise
             # If the disk is still faulty, its repair starts the node.  Otherwise it was repaired
             # during this start, so try again.
@@ -321,7 +321,7 @@ class Disks(NodeHooks):
             )
             return True
         if is_cpu_fault(death):
-            self._end_excuse_for_good(node)
+            self._forget_all_errors(node)
             return False
 
         # A node may serve on for a while after a disk error, and then give up and name that error
@@ -331,7 +331,7 @@ class Disks(NodeHooks):
             self._disks[node].on_log_line(
                 LoggedLine(node=node, text=fatal_line(death.last_log_lines))
             )
-        if self._has_excuse(node):
+        if self._has_recent_error(node):
             # While the disk is still faulty, the end of that fault restarts the node instead.
             if not self._disks[node].conditions and self._nodes.restart(node):
                 self._report(node, f"{node} {death.cause} after an injected disk error")
@@ -376,7 +376,7 @@ class Disks(NodeHooks):
 
     async def lift_from_disk(self, node: NodeId, condition: DiskCondition) -> Evidence:
         evidence = self._disks[node].lift(condition)
-        if self._has_excuse(node) and not self._nodes.is_running(node):
+        if self._has_recent_error(node) and not self._nodes.is_running(node):
             return merge_evidence((evidence, Evidence(f"{node} had exited")))
         return evidence
 
@@ -390,41 +390,41 @@ class Disks(NodeHooks):
         if node in self._disks and self._disks[node].has_recovered_by(sent_ns):
             self._logs.catch_up(node)  # It may have logged the error only just now.
             if self._disks[node].has_recovered_by(sent_ns):
-                self._end_excuse(node)
+                self._forget_recent_error(node)
 
     def skip_explained_alarms(self, node: NodeId) -> None:
         """Discard the alarms in the log of ``node`` that a fault of its disk explains."""
-        if self._has_excuse(node):
+        if self._has_recent_error(node):
             self._alarms.skip(node, unless=reports_cpu_fault)
         elif self._is_damaged(node):
             self._alarms.skip(node, unless=partial(reports_bug, self._log_patterns))
 
     def possible_cause(self, node: NodeId) -> str:
         """Say why an injected error may have caused the present trouble of ``node``; or ""."""
-        if self._has_excuse(node):
+        if self._has_recent_error(node):
             return f"{node} may still be shutting down after an injected disk error"
         return ""
 
-    def _has_excuse(self, node: NodeId) -> bool:
+    def _has_recent_error(self, node: NodeId) -> bool:
         """Return whether an injected error may explain what ``node`` logs, and its exit."""
-        self._logs.catch_up(node)  # A new line that names the error renews the excuse.
-        return node in self._disks and self._disks[node].excuse_renewed_ns is not None
+        self._logs.catch_up(node)  # A new line that names the error makes it recent again.
+        return node in self._disks and self._disks[node].last_error_ns is not None
 
     def _fails_calls(self, node: NodeId) -> bool:
         """Return whether the disk of ``node`` has a condition that fails calls, not slows them."""
         conditions = self._disks[node].conditions if node in self._disks else ()
         return not all(isinstance(condition, SlowToSync) for condition in conditions)
 
-    def _end_excuse(self, node: NodeId) -> None:
+    def _forget_recent_error(self, node: NodeId) -> None:
         """Hold ``node`` responsible again, until it next gets or logs an injected error."""
-        if self._has_excuse(node):
+        if self._has_recent_error(node):
             self._alarms.skip(node, unless=reports_cpu_fault)
-            self._disks[node].excuse_renewed_ns = None
+            self._disks[node].last_error_ns = None
 
-    def _end_excuse_for_good(self, node: NodeId) -> None:
+    def _forget_all_errors(self, node: NodeId) -> None:
         """Let no error so far explain what ``node`` does; its process has ended."""
         if node in self._disks:
-            self._end_excuse(node)
+            self._forget_recent_error(node)
             self._disks[node].on_process_end()
 
     # --- power and crashes -----------------------------------------------------
@@ -637,9 +637,9 @@ class Disks(NodeHooks):
     def _describe_refusal(self, node: NodeId, failure: ProcessFailed) -> str:
         """Say why ``node`` has refused to start; raise ``failure`` if it is no refusal."""
         if is_cpu_fault(failure):
-            self._end_excuse_for_good(node)
+            self._forget_all_errors(node)
             raise failure
-        if not (is_refusal(self._log_patterns, failure) or self._has_excuse(node)):
+        if not (is_refusal(self._log_patterns, failure) or self._has_recent_error(node)):
             raise failure
         return _summarize_failure(failure.problem, failure.last_log_lines)
 

@@ -65,9 +65,9 @@ class FaultyDisk:
     Its conditions outlast restarts.
 
     Attributes:
-        excuse_renewed_ns: When the node last got an error or logged one, by ``monotonic_ns``, or
+        last_error_ns: When the node last got an error or logged one, by ``monotonic_ns``, or
             when its disk was repaired after that.  It may rightly die of the error until it has
-            recovered; then it has no excuse, and this is ``None``.
+            recovered; then this is ``None``.
     """
 
     def __init__(
@@ -78,7 +78,7 @@ class FaultyDisk:
     ) -> None:
         """Trap the calls that conditions of the same kinds as the ``planned`` ones need."""
         self.traps: Final = [trap for condition in planned for trap in _TRAPS[type(condition)]]
-        self.excuse_renewed_ns: int | None = None
+        self.last_error_ns: int | None = None
         self._injected_errnos: set[int] = set()
         self._on_failed_sync = on_failed_sync
         self._directory = directory
@@ -100,8 +100,8 @@ class FaultyDisk:
         with self._lock:
             lifted = self._active.pop(self.conditions.index(condition))
             # Only a write that is sent after this repair can show that the node has recovered.
-            if self.excuse_renewed_ns is not None:
-                self.excuse_renewed_ns = monotonic_ns()
+            if self.last_error_ns is not None:
+                self.last_error_ns = monotonic_ns()
         what = "syncs that were held" if isinstance(condition, SlowToSync) else "calls that failed"
         first = f", first {lifted.first_call}" if lifted.calls else ""
         return Evidence(f"{what}: {lifted.calls:,}{first}", effect=lifted.calls > 0)
@@ -113,20 +113,16 @@ class FaultyDisk:
                 if re.search(
                     rf"(?i)\b({errno.errorcode[error]}|{os.strerror(error)})\b", line.text
                 ):
-                    self.excuse_renewed_ns = monotonic_ns()
+                    self.last_error_ns = monotonic_ns()
 
     def on_process_end(self) -> None:
         """Note that the process that got the errors so far has ended."""
-        self.excuse_renewed_ns = None
+        self.last_error_ns = None
         self._injected_errnos.clear()
 
     def has_recovered_by(self, time_ns: int) -> bool:
         """Return whether accepting a write that began at ``time_ns`` shows a recovery."""
-        return (
-            self.excuse_renewed_ns is not None
-            and self.excuse_renewed_ns < time_ns
-            and not self._active
-        )
+        return self.last_error_ns is not None and self.last_error_ns < time_ns and not self._active
 
     def handle(self, call: SystemCall) -> Decision:
         if not self._active:
@@ -155,7 +151,7 @@ class FaultyDisk:
         self, active: _ActiveCondition, call: SystemCall, name: str, error: int
     ) -> SyscallResult:
         """Let ``call`` on the file ``name`` fail with ``error``, or write only part of its data."""
-        self.excuse_renewed_ns = monotonic_ns()
+        self.last_error_ns = monotonic_ns()
         self._injected_errnos.add(error)
         if isinstance(active.condition, FailingSync) and self._on_failed_sync:
             self._on_failed_sync(call)

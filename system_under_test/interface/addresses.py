@@ -14,6 +14,8 @@ _NODE_NAME: Final = re.compile(r"n(0|[1-9][0-9]*)")
 _HOST_NAME: Final = re.compile(r"(?![0-9.]+$)\w[\w.-]{0,63}", re.ASCII)
 """Linux allows a host 64 characters.  Compose allows underscores, and so does the resolver."""
 _RESERVED_NAME: Final = re.compile(r"n[0-9]+|localhost|clients|hearsay", re.IGNORECASE)
+_LOOPBACK_PORT_MAX: Final = 65534
+"""Linux allows no routing rule for the port 65535."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -59,12 +61,12 @@ def fixed_addresses(system: System, roles: Mapping[str, tuple[str, ...]]) -> Fix
     ports = _by_node(
         system,
         "loopback_ports",
-        lambda port: type(port) is int and 0 < port < 65535,
+        lambda port: type(port) is int and 0 < port <= _LOOPBACK_PORT_MAX,
         'ports from 1 to 65534, as in {"n0": 8001, "n1": (8002, 9002)}',
     )
     if ports:
         # Roles fix the number of nodes. Without roles, the ports do.
-        count = sum(map(len, roles.values())) or len(ports)
+        count = sum(map(len, roles.values())) if roles else len(ports)
         _check_every_node_has_ports(system, ports, count)
 
     taken = {name.lower() for names in host_names.values() for name in names}
@@ -83,7 +85,11 @@ def fixed_addresses(system: System, roles: Mapping[str, tuple[str, ...]]) -> Fix
 def _by_node(
     system: System, attribute: str, is_valid: Callable[[object], bool], expected: str
 ) -> dict[str, tuple[Any, ...]]:
-    """Return an attribute that gives nodes one value or several, which no other node may have."""
+    """Return an attribute of ``system`` that maps nodes to values, with a tuple for each node.
+
+    Raises:
+        BadOption: A value is invalid, or two nodes share one.
+    """
     declared: object = getattr(system, attribute)
     where = f"{type(system).__name__}.{attribute}"
     malformed = f"{where} is {declared!r}, but it must map the names of nodes to {expected}"

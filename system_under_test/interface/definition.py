@@ -10,7 +10,7 @@ from contextlib import suppress
 from dataclasses import fields
 from difflib import get_close_matches
 from functools import cache
-from itertools import count, starmap
+from itertools import count, permutations, starmap
 from pathlib import Path
 from typing import Any, Final
 
@@ -38,13 +38,16 @@ NETWORKS: Final = ("proxies", "hosts")
 MEMBERS: Final = {name: base for base in BASES for name in vars(base) if not name.startswith("_")}
 """The class to which each member belongs."""
 
-_GROUPED: Final = {
+_HINT_FOR_SETTING: Final = {
     field.name: f"write {group.__name__.lower()} = {group.__name__}({field.name}=...)"
     for group in (Clients, Files, Logs)
     for field in fields(group)
     if field.name not in MEMBERS
 }
 """The hint for each setting that belongs in a group, if it is written on the system itself."""
+
+_SIMILARITY_MIN: Final = 0.85
+"""A name that is this similar to a member's may be a misspelling; a guess."""
 
 _METHOD_PAIRS: Final = (("pause", "resume"), ("cut", "heal"), ("remove_node", "add_node"))
 """Methods of which one undoes the other."""
@@ -59,7 +62,7 @@ def validate_system(system: System) -> None:
         _check_programs(system)
     except ValueError as error:
         raise BadOption("--system", str(error)) from error
-    fixed_addresses(system, nodes_by_role(system))
+    fixed_addresses(system, nodes_by_role(system))  # These two raise their own errors.
 
 
 def _check_names(system: System) -> None:
@@ -67,10 +70,14 @@ def _check_names(system: System) -> None:
 
     Otherwise a misspelled method or a misplaced setting could make a correct server look broken.
     """
+    set_on_instance = getattr(system, "__dict__", {}).keys()
+    for name in sorted(set_on_instance & _HINT_FOR_SETTING.keys()):
+        if _is_distinctive(name):
+            raise ValueError(
+                f"{type(system).__name__}.{name} would be ignored; {_HINT_FOR_SETTING[name]}"
+            )
+
     defined = frozenset(name for _, name in _user_members(system))
-    for name in sorted(getattr(system, "__dict__", {}).keys() & _GROUPED.keys()):
-        if _is_setting_name(name):
-            raise ValueError(f"{type(system).__name__}.{name} would be ignored; {_GROUPED[name]}")
     for owner, name in _user_members(system):
         if (advice := _advice(system, owner, name, defined)) is not None:
             where = f"{owner.__name__}.{name} ({_source_location(owner, name)})"
@@ -86,10 +93,10 @@ def _advice(system: System, owner: type, name: str, defined: frozenset[str]) -> 
     if intended is None:
         return None
     # A name that merely resembles a member may be the user's own option or helper.
-    is_certain = intended in _GROUPED and _is_setting_name(name)
-    if not is_certain and (name in options_of(system) or _is_used(system, name)):
+    is_misplaced_setting = intended in _HINT_FOR_SETTING and _is_distinctive(name)
+    if not is_misplaced_setting and (name in options_of(system) or _is_used(system, name)):
         return None
-    return _GROUPED.get(intended, f"did you mean {intended}?")
+    return _HINT_FOR_SETTING.get(intended, f"did you mean {intended}?")
 
 
 def _advice_on_bases(system: System, owner: type, name: str) -> str | None:
@@ -108,8 +115,8 @@ def _advice_on_bases(system: System, owner: type, name: str) -> str | None:
     return None
 
 
-def _is_setting_name(name: str) -> bool:
-    """Return false for plain words, such as ``events``, which a user may mean otherwise."""
+def _is_distinctive(name: str) -> bool:
+    """Return whether a user would hardly mean something else by ``name``, as by ``events``."""
     return "_" in name or name == "refusals"
 
 
@@ -125,8 +132,9 @@ def _user_members(system: System) -> Iterator[tuple[type, str]]:
 @cache  # A campaign checks its system for every run that it plans.
 def _closest_member(name: str, defined: frozenset[str]) -> str | None:
     """Return the grouped setting or member that ``name`` resembles; skip those in ``defined``."""
-    known = [*_GROUPED, *(member for member in MEMBERS if member not in defined)]
-    close = get_close_matches(re.sub("^(is|get|on)_", "", name), known, n=1, cutoff=0.85)
+    known = [*_HINT_FOR_SETTING, *(member for member in MEMBERS if member not in defined)]
+    stem = re.sub("^(is|get|on)_", "", name)  # As in is_ready, get_status and on_setup.
+    close = get_close_matches(stem, known, n=1, cutoff=_SIMILARITY_MIN)
     return next(iter(close), None)
 
 
@@ -161,9 +169,10 @@ def _check_methods(system: System) -> None:
         )
     if is_local and overrides(system, "start"):
         raise ValueError(f"{name} has command() and start(); only one of them can start nodes")
-    for method, other in (*_METHOD_PAIRS, *(pair[::-1] for pair in _METHOD_PAIRS)):
-        if overrides(system, method) and not overrides(system, other):
-            raise ValueError(f"{name} has {method}(), and needs {other}(), too")
+    for pair in _METHOD_PAIRS:
+        for method, other in permutations(pair):
+            if overrides(system, method) and not overrides(system, other):
+                raise ValueError(f"{name} has {method}(), and needs {other}(), too")
     if isinstance(system.messages, MaelstromNetwork) and not is_local:
         raise ValueError(f"{name} has a MaelstromNetwork, so it needs command()")
 
@@ -185,7 +194,8 @@ def _check_attributes(system: System) -> None:
 
     _check_guarantees(system)
 
-    if not require_tuple(f"{name}.ports", ports):
+    require_tuple(f"{name}.ports", ports)
+    if not ports:
         raise ValueError(f"{name}.ports is {ports!r}, not a tuple of port names")
     if isinstance(ports, Mapping) and not all(port in range(1, 1 << 16) for port in ports.values()):
         raise ValueError(f"{name}.ports is {ports!r}; ports go from 1 to 65535")
@@ -231,11 +241,16 @@ def _check_programs(system: System) -> None:
 
     versions = require_tuple(f"{name}.versions", system.versions)
     texts = {version for version in versions if isinstance(version, str)}
-    if not isinstance(versions, Sequence) or len(texts) < len(versions):
+    are_distinct_texts = len(texts) == len(versions)
+    if not isinstance(versions, Sequence) or not are_distinct_texts:
         raise ValueError(f"{name}.versions is {versions!r}, not a tuple of different names")
 
 
 # --- options ---------------------------------------------------------------------------
+
+
+_STOCK_ATTRIBUTES: Final = Reconfigurable
+"""This class has all attributes that Hearsay declares; those are not options of the user's."""
 
 
 def options_of(system: System) -> dict[str, Any]:
@@ -247,13 +262,13 @@ def options_of(system: System) -> dict[str, Any]:
     try:
         return {
             option.attribute: option.kind
-            for option in options.declared_options(system, Reconfigurable)
+            for option in options.declared_options(system, _STOCK_ATTRIBUTES)
         }
     except BadSetting as error:
         raise BadOption("--system", error.problem) from error
 
 
-def with_settings(system: System, settings: Mapping[str, str], flag: str = "") -> System:
+def with_settings(system: System, settings: Mapping[str, str], flag: str | None = None) -> System:
     """Return a copy of ``system`` with ``settings`` applied; errors name ``flag`` or ``--set``.
 
     Raises:
@@ -269,7 +284,9 @@ def with_settings(system: System, settings: Mapping[str, str], flag: str = "") -
                 " (--option sets those of the workload)",
             )
         try:
-            system = options.with_settings(system, {name.replace("-", "_"): text}, Reconfigurable)
+            system = options.with_settings(
+                system, {name.replace("-", "_"): text}, _STOCK_ATTRIBUTES
+            )
         except BadSetting as error:
             raise BadOption(flag or f"--set {name}", error.problem) from error
     return system

@@ -115,9 +115,11 @@ class Programs(Workload):
         return _Rounds(tuple(self.repeated), {}, rng_state_from(rng))
 
     def final_generator(self, calls: Sequence[Call]) -> Generator:
-        # The driver asks again if it has fewer clients than nodes, to make final calls at each.
+        # The driver may ask several times, but the final program runs once.
         if self.final is None or any(isinstance(call, RunFinalProgram) for call in calls):
             return Calls(())
+
+        # This method gets no ``rng``, so the seed is derived from that of the first call.
         first_seed = next((call.seed for call in calls if isinstance(call, RunProgram)), 0)
         return Calls([RunFinalProgram(random.Random(first_seed).getrandbits(_SEED_BITS))])
 
@@ -128,29 +130,31 @@ class Programs(Workload):
 
 @dataclass(frozen=True, slots=True)
 class _Rounds:
-    """Each node gets all programs in a random order, again and again; ``left`` has those to come.
+    """Each node gets all programs in a random order, again and again.
 
     So even a short time before the first fault shows which programs a node can serve.
     """
 
     names: tuple[str, ...]
-    left: Mapping[int, tuple[str, ...]]
+    remaining_by_node: Mapping[int, tuple[str, ...]]
     rng_state: RngState
 
     def next(self, context: Context) -> tuple[Decision, Generator]:
         if not context.free:
             return PENDING, self
 
-        # Process p + concurrency replaces process p in its worker, and workers take turns at nodes.
+        # After an unknown outcome, process p goes on as p + concurrency, at the same node.
         worker = context.free[0] % context.concurrency
         node = worker % context.nodes
 
         # The low bits of one random number seed the program, and the high bits choose it.
         number, rng_state = next_random(self.rng_state)
         choice, seed = divmod(number, 2**_SEED_BITS)
-        names = list(self.left.get(node) or self.names)
-        step = Invoke(context.free[0], RunProgram(names.pop(choice % len(names)), seed))
-        return step, _Rounds(self.names, {**self.left, node: tuple(names)}, rng_state)
+        remaining = list(self.remaining_by_node.get(node) or self.names)  # Or a new round begins.
+        name = remaining.pop(choice % len(remaining))
+        remaining_by_node = {**self.remaining_by_node, node: tuple(remaining)}
+        step = Invoke(context.free[0], RunProgram(name, seed))
+        return step, _Rounds(self.names, remaining_by_node, rng_state)
 
     def update(self, completion: Completion) -> Generator:
         del completion
@@ -185,7 +189,7 @@ class ProgramRunner:
             raise ProgramError(
                 f"cannot start a test program in {node.system_directory}: {error}"
             ) from error
-        # A program that has timed out may have violated an assertion before, so this must go on.
+        # A time-out cancels this call, but ``_finish`` must still read the program's assertions.
         self._run = asyncio.create_task(self._finish(self._process, call, command, assertions, log))
         return await asyncio.shield(self._run)
 
@@ -224,9 +228,9 @@ class ProgramRunner:
             *(f"output: {line}" for line in output),
         )
 
+        has_ended_cleanly = status in (0, EXIT_UNAVAILABLE)  # Else its last record may be torn.
         try:
-            # After any other end, the last record may be torn.
-            held = count_true_assertions(assertions) if status in (0, EXIT_UNAVAILABLE) else 0
+            true_count = count_true_assertions(assertions) if has_ended_cleanly else 0
         except ValueError as error:  # It may have been meant as a violation.
             raise ProgramError(
                 f"the test program {argv} wrote a malformed assertion to {assertions}: {error}"
@@ -244,7 +248,7 @@ class ProgramRunner:
             return Indeterminate(f"the program ended with exit code {status}{last_line}")
         return ProgramResult(
             exit_status=status,
-            assertions_held=held,
+            assertions_held=true_count,
             context=context if status else (),
         ).as_outcome()
 

@@ -41,9 +41,9 @@ class Files:
         tolerates_damage: True if your system stays correct when files of a minority of its nodes
             are corrupted or lost; or the variants of "damage" that it survives, such as
             ``("flip-bit", "wipe")``.  ``--faults all`` and campaigns choose no others.
-        last_write: Returns the offset at which the last record of a file begins.  Nothing is
-            overwritten from there on, because no node could tell that from an unfinished write.
-            By default Hearsay leaves out the last 16 KiB, or half of what the run has added.
+        last_write: Returns the offset at which the last record of a file begins.  Faults
+            damage nothing from there on, because no node could tell that from an unfinished write.
+            By default they leave out the last 16 KiB, but at most half of what the run has added.
     """
 
     durable: Sequence[str] = ALL_FILES
@@ -101,7 +101,7 @@ class Logs:
             require_tuple(f"Logs.{name}", patterns)
             for pattern in patterns:
                 try:
-                    re.compile(pattern).search("")
+                    re.compile(pattern).search("")  # The search refuses a pattern of bytes.
                 except (re.error, TypeError) as error:
                     problem = f"{pattern!r} is not a regular expression: {error}"
                     raise ValueError(f"Logs.{name}: {problem}") from None
@@ -228,11 +228,11 @@ class Campaign:
 
     def allows(self, fault: str) -> bool:
         """Return whether the system tolerates a kind or a variant."""
-        # ``tolerates`` either lists what is forbidden, or what is allowed. Its answer for "" is the
-        # one for all names that it does not list. So if "clock:rate" gets another answer, it is
-        # listed by itself; otherwise it follows "clock".
+        # Its answer for "" is the one for every name that it does not mention.  With
+        # ``lambda kind: kind != "clock"``, "clock:rate" gets that answer, so it follows "clock".
         is_tolerated = bool(self.tolerates(fault))
-        if is_tolerated != bool(self.tolerates("")):
+        is_singled_out = is_tolerated != bool(self.tolerates(""))
+        if is_singled_out:
             return is_tolerated
         kind, _, _ = fault.partition(":")
         return bool(self.tolerates(kind))
@@ -268,7 +268,9 @@ def _error_codes(error: object) -> Iterator[str]:
         code = getattr(error, name, None)
         code = code() if callable(code) else code
         yield str(getattr(code, "name", code))
-    for argument in getattr(error, "args", ())[:1]:
+
+    if arguments := getattr(error, "args", ()):
+        argument = arguments[0]
         yield str(argument).partition(" ")[0]  # Redis: "NOREPLICAS Not enough good replicas ..."
-        if hasattr(argument, "code"):
+        if hasattr(argument, "code"):  # Some drivers wrap an object that has the code.
             yield from _error_codes(argument)

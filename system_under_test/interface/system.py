@@ -136,8 +136,8 @@ class System:
         loopback_ports: The TCP and UDP ports of 127.0.0.1 that each node listens on, if they are
             fixed: ``{"n0": (8001, 9001), "n1": (8002, 9002)}``.  This gives each node a host, on
             which the ports of the others lead to them through Hearsay, and it fixes ``--nodes``.
-            ``node.host`` is then 127.0.0.1, and the first ports get the names in ``ports``, unless
-            ``network`` is "hosts".
+            Unless ``network`` is "hosts", ``node.host`` is then 127.0.0.1, and the names in
+            ``ports`` stand for the node's first ports, in order.
         user: The user that runs the nodes if Hearsay runs as root; some databases refuse root.
         messages: How proxies can tell single messages apart.  With "lines", each message between
             nodes is one line of text, and ``--faults lossy`` can lose, repeat and delay it.  With
@@ -156,21 +156,21 @@ class System:
             nodes begin with the first, ``--faults upgrade`` moves them on, and ``command`` must
             start ``node.version``.
         allows_downgrade: True if a node may go back to the previous version, with its data.
-        start_timeout_s: The seconds that a node may take to listen, and half of those that it may
-            then take to get ready for the run.
+        start_timeout_s: The seconds that a node may take to listen.  Before the run, it may then
+            take twice as long to get ready.
         stop_timeout_s: The seconds that a node may take to end after SIGTERM; then it is killed.
         stall_max_s: The seconds within which the system must serve reads and writes, while a
             majority of the nodes of each role is healthy and connected.  A longer stall is a
             violation.  By default it is ``recovery_timeout_s``.
-        tolerates_partial_partitions: True if ``stall_max_s`` also holds while the nodes outside
-            that majority have degraded links or disks, and while just one node can reach a majority
-            in both directions.  Raft promises neither.
+        tolerates_partial_partitions: True if ``stall_max_s`` also holds in two cases in which Raft
+            promises nothing: nodes outside that majority have degraded links or disks; or only one
+            node can reach a majority in both directions.
         locks_end_with_holder: True if a lock may become free once the node through which it was
             taken is killed, as with ``flock`` or a lease.  Each client then stays at its node.
         recovery_timeout_s: The seconds after healing within which the system must serve what it
             served before, and its members must catch up.  If reads may lag, a write is lost once
-            they have shown nothing new for this long.  It gets at least ``start_timeout_s`` and
-            ``stall_max_s``.
+            they have shown nothing new for this long.  Hearsay raises it to ``start_timeout_s`` or
+            ``stall_max_s``, if one of these is longer.
         serving_nodes_min: The number of nodes that must serve calls again after healing, if
             that is fewer than before the first fault by design.  For example, a failed primary may
             stay fenced until an operator comes.
@@ -479,8 +479,9 @@ BASES: Final = (System, Replicated, Reconfigurable, Controlled)
 def overrides(system: System, method: str) -> bool:
     """Return whether the class of ``system`` overrides this method of one of the ``BASES``."""
     base: type = next(base for base in BASES if method in vars(base))
-    own = getattr(type(system), method, None)  # "log" may be the name of an option.
-    return isinstance(system, base) and callable(own) and own is not vars(base)[method]
+    own = getattr(type(system), method, None)
+    is_method = callable(own)  # A user's option may be called "log", too.
+    return isinstance(system, base) and is_method and own is not vars(base)[method]
 
 
 def knows_leader(system: System) -> bool:

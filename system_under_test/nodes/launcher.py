@@ -4,17 +4,16 @@
         --parent PID --command JSON [--user NAME] [--supervisor DESCRIPTOR --filter HEX] \\
         [--pipes STDIN STDOUT] [--sandboxed]
 
-The program is a child of this process, the *guard*.  On stdout the guard reports the program's
-process ID, and later that its port accepts connections.  The guard adopts orphans, so no descendant
-of the program can get away, whatever session or user it changes to.  When the program or the
-harness ends, the guard kills them all, and then ends as the program did.
+The program is a child of this process, the *launcher*.  On stdout the launcher reports the
+program's process ID, and later that its port accepts connections.  It adopts orphans, so no
+descendant of the program can get away, whatever session or user it changes to.  When the program or
+the harness ends, the launcher kills them all, and then ends as the program did.
 """
 
 from __future__ import annotations
 
 import argparse
 import contextlib
-import itertools
 import json
 import os
 import select
@@ -42,7 +41,9 @@ from hearsay.system_under_test.programs.processes.ports import is_udp_bound
 from hearsay.system_under_test.programs.processes.seccomp import install_filter, send_final_call
 from hearsay.system_under_test.programs.processes.users import subprocess_user_args
 
+# These three numbers are guesses.
 POLL_INTERVAL_MS: Final = 20
+"""How often the launcher tries to connect to a program that is starting."""
 POLLS_PER_UDP_POLL: Final = 10
 """Reading the kernel's tables of UDP sockets takes milliseconds, and 50 nodes may start at once."""
 CONNECT_TIMEOUT_S: Final = 1.0
@@ -88,7 +89,8 @@ def _run_program(options: argparse.Namespace) -> int:
         install_filter(options.supervisor, options.filter)
     sandbox = _Sandbox() if options.sandboxed else None
     if sandbox:
-        options.command[1:1] = sandbox.options
+        bwrap, *arguments = options.command
+        options.command = [bwrap, *sandbox.options, *arguments]
 
     program_pid = os.fork()
     if program_pid == 0:
@@ -105,11 +107,19 @@ def _run_program(options: argparse.Namespace) -> int:
         status = sandbox.program_status(status)
     if options.supervisor is not None:
         send_final_call()
-    for segment, creator in _unused_shm_segments() - old_segments:
+    _remove_leaked_shm(program_pid, unused_before=old_segments)
+    return status
+
+
+def _remove_leaked_shm(program_pid: int, unused_before: set[tuple[int, int]]) -> None:
+    """Remove the System V shared memory that the killed program has left.
+
+    It would last until the machine restarts, and a machine has only 4,096 segments.
+    """
+    for segment, creator in _unused_shm_segments() - unused_before:
         if creator == program_pid:
             with contextlib.suppress(OSError):
                 call_libc("shmctl", segment, IPC_RMID, 0)
-    return status
 
 
 class _Sandbox:
@@ -127,15 +137,17 @@ class _Sandbox:
         # bubblewrap exits with 1 if it fails, and reports an exit code only if the program ran.
         if status == 1 and "exit-code" not in self._reports.read():
             raise OSError("the image's program did not start")
+
+        # It exits with 128 + N after the signal N.  Codes above SIGTERM's are the program's own.
         signum = status - SIGNAL_EXIT_BASE
         return -signum if 0 < signum <= signal.SIGTERM else status
 
 
 def _exec_program(options: argparse.Namespace, launcher_pid: int) -> NoReturn:
-    os.setsid()  # A script that signals its whole process group must not hit the guard.
+    os.setsid()  # A script that signals its whole process group must not hit the launcher.
     become_subreaper()  # While it lives, its daemons stay below it, and are paused with it.
-    os.dup2(2, 1)  # The program's output goes to its log; the pipe on stdout is the guard's.
-    for fd, pipe in enumerate(options.pipes):
+    os.dup2(2, 1)  # The program's output goes to its log; the pipe on stdout is ours.
+    for fd, pipe in enumerate(options.pipes):  # 0 is stdin, and 1 is stdout.
         os.dup2(pipe, fd)
         os.close(pipe)
     os.chdir(options.directory)
@@ -158,19 +170,25 @@ def _exec_program(options: argparse.Namespace, launcher_pid: int) -> NoReturn:
 
 def _watch(program_pid: int, harness_pidfd: int, address: str) -> None:
     """Wait until the program or the harness ends; report when ``address`` accepts connections."""
-    host, _, port = address.rpartition(":")
-    poll = select.poll()
-    poll.register(pidfd_open(program_pid), select.POLLIN)
-    poll.register(harness_pidfd, select.POLLIN)
+    exits = select.poll()
+    exits.register(pidfd_open(program_pid), select.POLLIN)
+    exits.register(harness_pidfd, select.POLLIN)
     with contextlib.suppress(OSError):  # The harness has ended, and its supervisor with it.
         notify_parent(pid=program_pid)
-        for count in itertools.count(1):
-            if poll.poll(POLL_INTERVAL_MS):
-                return
-            if _is_listening((host, int(port)), or_udp=count % POLLS_PER_UDP_POLL == 0):
-                break
-        notify_ready()
-        poll.poll()
+        if _wait_until_listening(address, exits):
+            notify_ready()
+            exits.poll()
+
+
+def _wait_until_listening(address: str, exits: select.poll) -> bool:
+    """Return false if a process in ``exits`` ends first."""
+    host, _, port = address.rpartition(":")
+    tries = 0
+    while not exits.poll(POLL_INTERVAL_MS):
+        tries += 1
+        if _is_listening((host, int(port)), or_udp=tries % POLLS_PER_UDP_POLL == 0):
+            return True
+    return False
 
 
 def _is_listening(address: tuple[str, int], *, or_udp: bool) -> bool:
@@ -194,10 +212,7 @@ def _kill_and_reap(program_pid: int) -> int:
 
 
 def _unused_shm_segments() -> set[tuple[int, int]]:
-    """Return the ID and the creator of each piece of System V shared memory that nobody uses.
-
-    It would outlast its users until the machine restarts, and a machine has only 4,096 segments.
-    """
+    """Return the ID and the creator of each piece of System V shared memory that nobody uses."""
     try:
         rows = [line.split() for line in Path("/proc/sysvipc/shm").read_text().splitlines()[1:]]
     except FileNotFoundError:  # This kernel has none.

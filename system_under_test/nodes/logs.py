@@ -7,14 +7,17 @@ from collections.abc import Callable, Iterable, Iterator, Mapping
 from contextlib import suppress
 from dataclasses import dataclass
 from pathlib import Path
-from typing import Final
+from typing import Final, TypeAlias
 
 from hearsay.histories.cluster.log_lines import decode_log, message_of, normalize_line
 
 LINE_MAX_CHARS: Final = 500
 """A reported log line is cut to this many characters."""
 ALARMS_MAX: Final = 1_000
-"""A run reports at most this many different lines."""
+"""A run reports at most this many different lines.  Both limits are guesses."""
+
+_AlarmKey: TypeAlias = tuple[str, str]
+"""A node, and the message of its line without the numbers."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -85,8 +88,8 @@ class AlarmScanner:
         """Watch for lines that match one of ``patterns``."""
         self._logs = logs
         self._patterns = tuple(map(re.compile, patterns))
-        self._pending: dict[tuple[str, str], Alarm] = {}
-        self._reported: set[tuple[str, str]] = set()
+        self._pending: dict[_AlarmKey, Alarm] = {}
+        self._reported: set[_AlarmKey] = set()
         if self._patterns:
             logs.listeners.append(self._scan)
 
@@ -113,12 +116,14 @@ class AlarmScanner:
             yield self._pending.pop(key)
 
     def _scan(self, line: LoggedLine) -> None:
-        for pattern in self._patterns:
-            if pattern.search(line.text) and len(self._reported) + len(self._pending) < ALARMS_MAX:
-                message = message_of(line.text)[:LINE_MAX_CHARS]
-                # JSON that is cut short could not be decoded later.
-                text = line.text if len(line.text) <= LINE_MAX_CHARS else message
-                alarm = Alarm(node=line.node, line=text, pattern=pattern.pattern)
-                key = line.node, normalize_line(message)
-                if key not in self._reported:
-                    self._pending.setdefault(key, alarm)
+        pattern = next((known for known in self._patterns if known.search(line.text)), None)
+        if pattern is None or len(self._reported) + len(self._pending) >= ALARMS_MAX:
+            return
+        message = message_of(line.text)[:LINE_MAX_CHARS]
+        key = line.node, normalize_line(message)
+        if key in self._reported:
+            return
+
+        # A long line is replaced by its message: JSON that is cut short could not be decoded later.
+        shown = line.text if len(line.text) <= LINE_MAX_CHARS else message
+        self._pending.setdefault(key, Alarm(node=line.node, line=shown, pattern=pattern.pattern))

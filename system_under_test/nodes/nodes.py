@@ -66,11 +66,14 @@ _EROFS: Final = re.compile(r"read-?only ?file ?system|\berofs\b", re.IGNORECASE)
 TRACE_ENV_VAR: Final = "HEARSAY_TRACE"
 """The variable of a node's environment that holds ``Node.trace``."""
 
+# These times are guesses.
 POLL_INTERVAL_S: Final = 0.1
+"""How often a wait looks whether it is over."""
 READY_INTERVAL_S: Final = 0.5
 """The seconds between two calls of ``System.ready`` for a node that does not listen."""
 
 CONNECT_TIMEOUT_S: Final = 2.0
+"""A port that accepts no connection within this long counts as closed."""
 PORT_CLOSE_TIMEOUT_S: Final = 5.0
 """Seconds that a killed node may still accept connections, since a user's ``kill`` may be slow."""
 
@@ -82,6 +85,10 @@ DEGRADED_START_WAIT_S: Final = 5.0
 
 RECOVERY_MAX_S: Final = 10.0
 """The time, in seconds, to wait for the node of a one-node system to be ready after a restart."""
+
+
+_FAILURES_UNTIL_STUCK: Final = 2
+"""The first further failure may be of a start from before the others were ready; not the second."""
 
 
 class State(Enum):
@@ -129,9 +136,14 @@ class _Member:
     """The ``_read_only_errors`` that its first start has survived, such as a failed chmod."""
 
     @property
+    def runs_elsewhere(self) -> bool:
+        return self.process is None
+
+    @property
     def running(self) -> bool:
-        # A process is dead a moment before its end is handled.
-        return self.state is not State.DOWN if self.process is None else self.process.running
+        if self.process is None:
+            return self.state is not State.DOWN
+        return self.process.running  # It is dead a moment before its end changes ``state``.
 
     @property
     def is_active(self) -> bool:
@@ -144,10 +156,14 @@ class _Member:
 class Nodes:
     """The nodes of one live run.
 
-    A run calls ``add``, ``start``, ``await_restarts``, ``finish_set_up``, ``run_setup`` and
-    ``await_restarts`` again.  One start of a node is a task, in which the hooks surround ``launch``
-    (the node runs and listens) and ``admit_clients`` (it serves).  ``start`` waits for that task,
-    and ``restart`` only begins it.
+    A run calls ``add``, ``start``, ``await_restarts``, ``finish_first_start``, ``run_setup`` and
+    ``await_restarts`` again.  One start of a node is a task::
+
+        start, which waits for it; or restart, which does not
+          _run_start_task, with the hooks around these two:
+            launch          the node runs and listens
+            admit_clients   it serves
+          if that fails: _retry_start, or else _fail_start
 
     Attributes:
         start_blockers: The reasons for which nodes must not be started.
@@ -155,7 +171,7 @@ class Nodes:
             So a fault that an event has triggered can hit a node while it starts.
         restart_timeout_min_s: The least time limit for coming back after a fault; it is twice as
             long as the first start took.
-        is_set_up: True once the first start is over, which is before ``System.setup`` runs.
+        has_started_once: True once the first start is over, which is before ``System.setup`` runs.
     """
 
     def __init__(
@@ -184,7 +200,7 @@ class Nodes:
         self.start_blockers: Final = StartBlockers()
         self.skip_start_wait: Final = asyncio.Event()
         self.restart_timeout_min_s = 0.0
-        self.is_set_up = False
+        self.has_started_once = False
         self._channel = channel
         self._on_start = on_start
         self._blocks_clients_until_ready = blocks_clients_until_ready
@@ -251,7 +267,10 @@ class Nodes:
     async def _command(self, node: Node) -> Command:
         views = [replace(view, version=self[view.name].version) for view in self._view_of(node)]
         command = await self.guarded.command(node, tuple(views))
+        self._check_versions_differ(node, command)
+        return command
 
+    def _check_versions_differ(self, node: Node, command: Command) -> None:
         # Two names may stand for one image, so commands are compared by the image's digest.
         commands = self._members[node.name].commands
         image = node.images.get(command.image or "")
@@ -264,11 +283,10 @@ class Nodes:
                 " upgrade would test nothing; make its arguments, env or image depend on"
                 " node.version"
             )
-        return command
 
-    def finish_set_up(self, *, restart_timeout_min_s: float) -> None:
+    def finish_first_start(self, *, restart_timeout_min_s: float) -> None:
         """Note that the first start is over, and has succeeded."""
-        self.is_set_up = True
+        self.has_started_once = True
         self.restart_timeout_min_s = restart_timeout_min_s
         for member in self._members.values():
             if member.is_in_image:
@@ -286,37 +304,40 @@ class Nodes:
         try:
             await self.guarded.setup(self.all)
         except UserCodeFailed as error:
-            for node, failed in self._failed_starts().items():
-                problem = f"{failed.last.problem} whenever it was started, and then {error}"
-                raise self._start_error(node, problem, failed.last.last_log_lines) from error
-            raise
+            failing = self._failed_starts()
+            if not failing:
+                raise
+            node, failed = next(iter(failing.items()))
+            problem = f"{failed.last.problem} whenever it was started, and then {error}"
+            raise self._start_error(node, problem, failed.last.last_log_lines) from error
         finally:
             self._is_in_setup = False
         for failed in self._failed_starts().values():
-            failed.is_expired = loop_deadline(self.guarded.system.start_timeout_s)
+            failed.renew_deadline(self.guarded.system.start_timeout_s)
 
     async def await_restarts(self, *, is_setup_due: bool) -> None:
         """Wait until the nodes that have exited by design stay up, or seem to need the setup.
 
         Call it once the others are ready.  Raise ``ProcessFailed`` if a node's time is up.
         """
-        before = {node: failed.count for node, failed in self._failed_starts().items()}
+        counts_before = {node: failed.count for node, failed in self._failed_starts().items()}
         while failing := self._failed_starts():
             self.require_no_early_death()
             self.guarded.raise_user_error()
-            # One more failure may be that of a start from before the others were ready.
             are_stuck = all(
-                failures.count >= before.get(node, 0) + 2 for node, failures in failing.items()
+                failures.count - counts_before.get(node, 0) >= _FAILURES_UNTIL_STUCK
+                for node, failures in failing.items()
             )
-            if is_setup_due and are_stuck and len(failing) < len(self._members):
-                return  # Other nodes are up, so the setup can run, and may be what these lack.
+            are_others_up = len(failing) < len(self._members)
+            if is_setup_due and are_stuck and are_others_up:
+                return  # The setup can run, and may be what these nodes lack.
             for node, failed in failing.items():
                 if failed.has_stayed_up():
                     self._members[node].failed_starts = None
             await pause(POLL_INTERVAL_S)
         self.require_no_early_death()
 
-    def restarting(self) -> Collection[NodeId]:
+    def on_probation(self) -> Collection[NodeId]:
         """Return the nodes that have exited by design as they started, and have yet to stay up."""
         return self._failed_starts().keys()
 
@@ -327,19 +348,19 @@ class Nodes:
             if member.failed_starts is not None
         }
 
-    async def cancel_starts(self) -> None:
+    async def begin_closing(self) -> None:
         """Cancel all starts, and leave the nodes that run elsewhere running, if possible."""
         self._is_closing = True
         await asyncio.gather(*map(_cancel_start, self._members.values()), return_exceptions=True)
         if self._bootstrap is not None:
             await asyncio.gather(self._bootstrap, return_exceptions=True)
-        if self.is_set_up:
-            await wait_all(map(self._release, self._members.values()))
+        if self.has_started_once:
+            await wait_all(map(self._leave_running, self._members.values()))
 
-    async def _release(self, member: _Member) -> None:
+    async def _leave_running(self, member: _Member) -> None:
         with suppress(UserCodeFailed, ProcessFailed):  # The run has a result or an error already.
             await self.resume(NodeId(member.node.name))
-            if member.process is None and not member.running:
+            if member.runs_elsewhere and not member.running:
                 await self.guarded.start(member.node)
 
     async def close(self) -> None:
@@ -442,7 +463,7 @@ class Nodes:
 
     async def _not_started_reason(self, node: NodeId) -> str | None:
         """Return why ``node`` neither listens nor is ready: a standby may never listen."""
-        if await self._not_listening_reason(node) is None:
+        if await self._is_listening(node):
             return None
         return await self.not_ready_reason(node)
 
@@ -459,6 +480,9 @@ class Nodes:
                 raise NotReady(message + self._log_hint(node))
             await pause(POLL_INTERVAL_S)
 
+    async def _is_listening(self, node: NodeId) -> bool:
+        return await self._not_listening_reason(node) is None
+
     async def _not_listening_reason(self, node: NodeId) -> str | None:
         """Return why the first port of ``node`` is not open, or ``None`` if it is."""
         info = self[node]
@@ -469,16 +493,19 @@ class Nodes:
         except OSError as error:
             if error.errno in OUT_OF_RESOURCES:  # This says nothing about the node.
                 raise
-            host = self._host(node)
-            with on_host(host):
-                # On loopback any program may have this UDP port, so it cannot disprove a kill.
-                is_own = host is not None or node in self.root_pids()
-                if is_own and is_udp_bound(info.host, info.port()):
-                    return None
+            if self._has_udp_port(node):
+                return None
             reason = f": {error}" if str(error) else ""
             return f"nothing listens on {info.host}:{info.port()}{reason}"
         writer.close()
         return None
+
+    def _has_udp_port(self, node: NodeId) -> bool:
+        host, info = self._host(node), self[node]
+        with on_host(host):
+            # On loopback any program may have this UDP port, so it cannot disprove a kill.
+            is_own = host is not None or node in self.root_pids()
+            return is_own and is_udp_bound(info.host, info.port())
 
     # --- stopping and pausing --------------------------------------------------
 
@@ -531,8 +558,9 @@ class Nodes:
         await _cancel_start(member)
         self._polling.end(node)
         timeout_s = self.guarded.system.stop_timeout_s
-        # The status is ``None`` if the process was not running, which counts as a clean end.
-        status = await member.process.terminate(timeout_s) or 0
+        status = await member.process.terminate(timeout_s)
+        if status is None:  # It was not running, which counts as a clean end.
+            status = 0
         member.transition("end")
         await self._wait_for_port_closed(node)
 
@@ -556,8 +584,8 @@ class Nodes:
         """
         expired = loop_deadline(PORT_CLOSE_TIMEOUT_S)
         info = self[node]
-        runs_elsewhere = self._members[node].process is None
-        while await self._not_listening_reason(node) is None:
+        runs_elsewhere = self._members[node].runs_elsewhere
+        while await self._is_listening(node):
             if runs_elsewhere and await _hangs_up(info):
                 return
             if expired():
@@ -621,7 +649,7 @@ class Nodes:
         is_degraded = not all(self.is_up(NodeId(name)) for name in self._members)
         timeout_s = DEGRADED_START_WAIT_S if is_degraded else None
         # At the first start, the others may be waiting for a node that has failed.
-        return_when = asyncio.ALL_COMPLETED if self.is_set_up else asyncio.FIRST_EXCEPTION
+        return_when = asyncio.ALL_COMPLETED if self.has_started_once else asyncio.FIRST_EXCEPTION
         try:
             await self._wait_unless_skipped(
                 asyncio.wait(starts, timeout=timeout_s, return_when=return_when)
@@ -631,9 +659,13 @@ class Nodes:
                 if not start.done():
                     start.add_done_callback(_report_error)
 
-        # A start is cancelled if a crash point has killed its node meanwhile.
+        # This only raises the first error.  A start is cancelled if a crash point has killed its
+        # node meanwhile.
         await asyncio.gather(*(start for start in starts if start.done() and not start.cancelled()))
-        if self.is_set_up and len(self._members) == 1 and not self._blocks_clients_until_ready:
+
+        # If clients are blocked until the node is ready, its start has already waited for that.
+        is_single_restart = self.has_started_once and len(self._members) == 1
+        if is_single_restart and not self._blocks_clients_until_ready:
             await self._wait_unless_skipped(self._await_recovery(*startable))
 
     def restart(self, node: NodeId) -> bool:
@@ -652,7 +684,7 @@ class Nodes:
     def _begin_start(self, node: NodeId) -> asyncio.Task[None]:
         member = self._members[node]
         if member.start_task is None or member.start_task.done():
-            member.start_task = asyncio.create_task(self._start(node))
+            member.start_task = asyncio.create_task(self._run_start_task(node))
             member.start_task.add_done_callback(lambda _: self._report_starting())
         return member.start_task
 
@@ -675,16 +707,16 @@ class Nodes:
             await wait_all(self._notify_stopped(NodeId(name)) for name in self._members)
             await self.guarded.bootstrap(self.all)
 
-        if not (self.is_set_up and overrides(self.guarded.system, "bootstrap")):
+        if not (self.has_started_once and overrides(self.guarded.system, "bootstrap")):
             return
         if self._bootstrap is not None and not self._bootstrap.done():
             return
         if not any(self.is_up(NodeId(name)) for name in self._members):
             self._bootstrap = asyncio.create_task(bootstrap())
 
-    async def _start(self, node: NodeId) -> None:
+    async def _run_start_task(self, node: NodeId) -> None:
         async def default_start() -> None:
-            is_restart = self.is_set_up and not self.is_running(node)
+            is_restart = self.has_started_once and not self.is_running(node)
             await self.launch(node)
             if is_restart and self._blocks_clients_until_ready and len(self._members) == 1:
                 await self._await_recovery(node)
@@ -704,8 +736,8 @@ class Nodes:
 
     def _fail_start(self, node: NodeId, failure: ProcessFailed) -> ProcessFailed:
         """Give up starting ``node``, report that, and return the error to raise."""
-        problem = self._give_up(node, failure)
-        if isinstance(failure, NotReady) and self._members[node].process is not None:
+        problem = self._end_failed_starts(node, failure)
+        if isinstance(failure, NotReady) and not self._members[node].runs_elsewhere:
             info = self[node]
             problem = f"{problem}: nothing listens on {info.host}:{info.port()}"
             if others := failure.ports - set(info.ports.values()):
@@ -725,7 +757,7 @@ class Nodes:
     def _retry_start(self, node: NodeId, failure: ProcessFailed) -> bool:
         """Start ``node`` again soon if it exited by design and has time left; return if it will."""
         member = self._members[node]
-        if member.process is None or not self._is_by_design(failure.last_log_lines):
+        if member.runs_elsewhere or not self._is_by_design(failure.last_log_lines):
             return False
         if self._is_closing or node in self.start_blockers:
             return False
@@ -739,14 +771,14 @@ class Nodes:
 
         async def start_later() -> None:
             await pause(RESTART_PAUSE_S)
-            await self._start(node)
+            await self._run_start_task(node)
 
         member.start_task = asyncio.create_task(start_later())
         member.start_task.add_done_callback(lambda _: self._report_starting())
         member.start_task.add_done_callback(_report_error)
         return True
 
-    def _give_up(self, node: NodeId, failure: ProcessFailed) -> str:
+    def _end_failed_starts(self, node: NodeId, failure: ProcessFailed) -> str:
         """Forget the failed starts of ``node``, and return the problem of the last one."""
         member = self._members[node]
         failed, member.failed_starts = member.failed_starts, None
@@ -765,25 +797,30 @@ class Nodes:
         member = self._members[node]
         timeout_s = self._start_timeout_s()
         if not member.running:
-            self._polling.end(node)
-            if member.process is not None:
-                await member.process.wait()  # Earlier faults must explain its last exit.
-            member.has_died = False
-            member.launched_s = asyncio.get_running_loop().time()
-            # The user's methods get the old handle, so that ``starts`` is 0 at the first start.
-            before = member.node
-            member.node = replace(member.node, starts=member.node.starts + 1)
-            record_restart(before)
-            if member.process is None:
-                await self.guarded.start(before)
-                member.transition("launch")
-                self._on_start(node)
-            else:
-                member.process.start_timeout_s = timeout_s
-                await self._spawn(member, member.process, before)
+            await self._launch_anew(member, timeout_s)
         self._polling.begin(member)
-        if member.process is None:
+        if member.runs_elsewhere:
             await self.wait_for(node, self._not_started_reason, timeout_s)
+
+    async def _launch_anew(self, member: _Member, timeout_s: float) -> None:
+        name = NodeId(member.node.name)
+        self._polling.end(name)
+        if member.process is not None:
+            await member.process.wait()  # Earlier faults must explain its last exit.
+        member.has_died = False
+        member.launched_s = asyncio.get_running_loop().time()
+
+        # The user's methods get the old handle, so that ``starts`` is 0 at the first start.
+        node_before_start = member.node
+        member.node = replace(member.node, starts=member.node.starts + 1)
+        record_restart(node_before_start)
+        if member.process is None:
+            await self.guarded.start(node_before_start)
+            member.transition("launch")
+            self._on_start(name)
+        else:
+            member.process.start_timeout_s = timeout_s
+            await self._spawn(member, member.process, node_before_start)
 
     async def _spawn(self, member: _Member, process: ChildProcess, node: Node) -> None:
         name = NodeId(node.name)
@@ -858,7 +895,7 @@ class Nodes:
         if any(hook.handle_exit(death) for hook in self._hooks):
             return
         if not self._channel.is_running:
-            self._on_early_exit(node, death)
+            self._on_exit_outside_run(node, death)
         elif self.is_expected_exit(death):
             self.restart(node)
         else:
@@ -871,13 +908,14 @@ class Nodes:
         self.guarded.record_node_death()
         self._channel.listener.on_death(node, cause, lines, exit_status)
 
-    def _on_early_exit(self, node: NodeId, death: UnexpectedExit) -> None:
+    def _on_exit_outside_run(self, node: NodeId, death: UnexpectedExit) -> None:
         lines = death.last_log_lines
         failure = ProcessFailed(f"{node} {death.cause} before the run began", lines)
         if not self._retry_start(node, failure):
-            error = self._start_error(node, self._give_up(node, failure), lines)
+            problem = self._end_failed_starts(node, failure)
+            error = self._start_error(node, problem, lines)
             self._early_failure = self._early_failure or error
-            self.skip_start_wait.set()
+            self.skip_start_wait.set()  # This wakes ``start``, so that the error is raised.
 
     def describe_unclean_upgrade(self, node: NodeId) -> str:
         """Say if a new version got data that the old one had no time to leave in order; or ""."""
@@ -896,7 +934,8 @@ class Nodes:
         """
         member = self._members[node]
         lines = self.last_log_lines(node) if member.is_in_image else ()
-        if _read_only_errors(lines) <= member.harmless_errors:
+        new_errors = _read_only_errors(lines) - member.harmless_errors
+        if not new_errors:
             return ""
         return (
             f"{node} tried to write into its image, which is read-only; map that folder into"

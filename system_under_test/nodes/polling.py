@@ -14,7 +14,7 @@ from collections.abc import (
 )
 from contextlib import suppress
 from dataclasses import dataclass, field
-from typing import Final, Protocol, TypeAlias, TypeVar
+from typing import Final, NamedTuple, Protocol, TypeAlias, TypeVar
 
 from hearsay.base.names import NodeId
 from hearsay.base.tasks import spawn
@@ -44,9 +44,10 @@ from hearsay.system_under_test.nodes.user_code.guarded import QUERY_TIMEOUT_S, G
 T = TypeVar("T")
 _Statuses: TypeAlias = Generator[object, None, None] | AsyncGenerator[object, None]
 
+# The times and limits of this module are guesses.
 INTERVAL_NS: Final = SECOND // 10
 FAST_INTERVAL_NS: Final = SECOND // 50
-"""The time between two polls of a node, usually and when a fault is about to begin."""
+"""The time between two polls of a node, usually and around the time that a fault is due."""
 
 LOG_INTERVAL_NS: Final = SECOND // 2
 LOG_BACKOFF_FACTOR: Final = 10
@@ -56,6 +57,8 @@ PENDING_CALLS_MAX: Final = 3
 """A node is not asked while this many calls of the method for it have not returned."""
 
 CATCH_UP_TIMEOUT_S: Final = 2.0
+_CATCH_UP_ROUNDS: Final = 3
+"""A digest counts only if the answers before and after it have the same applied index."""
 EXIT_GRACE_S: Final = 0.3
 """The seconds until we know that a node has ended, and so may have broken off its answer."""
 
@@ -82,7 +85,7 @@ class _Incarnation:
         status: Its answer to the latest poll, if it gave one.
         leader_since_ns: When it began to say that it leads.
         log_due_ns: When its log is to be read next.
-        waiters: Those who want a round now; each is notified when it is over.
+        requested_rounds: An event for each round that was asked for, to be set when it is over.
     """
 
     member: PolledNode
@@ -90,7 +93,20 @@ class _Incarnation:
     status: Status | None = None
     leader_since_ns: int | None = None
     log_due_ns: int = 0
-    waiters: asyncio.Queue[asyncio.Event] = field(default_factory=asyncio.Queue)
+    requested_rounds: asyncio.Queue[asyncio.Event] = field(default_factory=asyncio.Queue)
+
+    def request_round(self) -> asyncio.Event:
+        """Make the poll loop ask now; return an event that is set when that round is over."""
+        done = asyncio.Event()
+        self.requested_rounds.put_nowait(done)
+        return done
+
+
+class _Claim(NamedTuple):
+    """A node's claim to lead; the greater of two is the newer."""
+
+    term: int
+    since_ns: int
 
 
 class Poller:
@@ -136,7 +152,7 @@ class Poller:
         self._closing: set[asyncio.Task[None]] = set()
         self._suspects = SuspectedViolations()
         self._disorders = DisorderTracker()
-        self._no_answer_reasons = dict.fromkeys(self._methods, "it did not return")
+        self._never_answered = dict.fromkeys(self._methods, "it did not return")
         """Why each method that has never answered did not."""
 
     def begin(self, member: PolledNode) -> None:
@@ -168,17 +184,15 @@ class Poller:
 
         Of several, the newest leads: one that is cut off may not know that it was replaced.
         """
-        terms = {}
+        claims = {}
         for incarnation in self._active():
-            # An event in ``waiters`` makes the poll loop ask now.  Nobody waits for this one.
-            if incarnation.waiters.empty():
-                incarnation.waiters.put_nowait(asyncio.Event())
-            if incarnation.status is not None and incarnation.status.role == LEADER:
-                terms[NodeId(incarnation.member.node.name)] = (
-                    incarnation.status.term or 0,
-                    incarnation.leader_since_ns or 0,
-                )
-        return max(terms, key=terms.__getitem__, default=None)
+            if incarnation.requested_rounds.empty():
+                incarnation.request_round()
+            status = incarnation.status
+            if status is not None and status.role == LEADER:
+                name = NodeId(incarnation.member.node.name)
+                claims[name] = _Claim(status.term or 0, incarnation.leader_since_ns or 0)
+        return max(claims, key=claims.__getitem__, default=None)
 
     def knows_roles(self) -> bool:
         """Return whether the latest status of some node tells its role."""
@@ -194,24 +208,18 @@ class Poller:
         return f"status() named no role but {', '.join(sorted(self.roles_seen))}"
 
     async def catch_up(self) -> None:
-        """Ask every node thoroughly now, but wait no longer than ``CATCH_UP_TIMEOUT_S``.
-
-        It takes three answers to tell that a state stood still while its digest was made.
-        """
-        rounds = []
+        """Ask every node thoroughly now, but wait no longer than ``CATCH_UP_TIMEOUT_S``."""
+        rounds: list[asyncio.Event] = []
         for incarnation in self._active():
             incarnation.log_due_ns = 0
-            for _ in range(3):
-                done = asyncio.Event()
-                rounds.append(done)
-                incarnation.waiters.put_nowait(done)
+            rounds += (incarnation.request_round() for _ in range(_CATCH_UP_ROUNDS))
         with suppress(TimeoutError):
             async with asyncio.timeout(CATCH_UP_TIMEOUT_S):
                 for done in rounds:
                     await done.wait()
 
     async def finish(self, *, may_wait: bool) -> None:
-        """Ask every node after a run, and go on while answers look wrong: a stall would end.
+        """Ask every node after a run, and go on for a while if the answers suggest a violation.
 
         For example, two nodes show different digests, but one may merely be stalled.  ``may_wait``
         is false if the run was aborted.
@@ -231,10 +239,10 @@ class Poller:
                 for (method, node), calls in self._calls.items()
                 if method == name and len(calls) >= PENDING_CALLS_MAX
             ]
-            if name in self._no_answer_reasons:
+            if name in self._never_answered:
                 yield (
                     f"polls are missing: {name}() never answered ({location}):"
-                    f" {self._no_answer_reasons[name]}"
+                    f" {self._never_answered[name]}"
                 )
             elif stuck:
                 yield (
@@ -248,19 +256,21 @@ class Poller:
         return [incarnation for incarnation in polled if incarnation.member.is_active]
 
     async def _poll_loop(self, incarnation: _Incarnation) -> None:
-        done = asyncio.Event()
+        done: asyncio.Event | None = None
         while True:
             if incarnation.member.is_active:
                 await self._poll_once(incarnation)
-            done.set()
+            if done is not None:
+                done.set()
 
-            # Wait for the next round, or until somebody wants one now.
+            # Wait for the next round, or until somebody wants one now.  A fault may be late, so
+            # the polls stay fast for a moment after its time, too.
             fault_distance_ns = abs(self._next_fault_ns() - self._now())
             is_fault_near = fault_distance_ns < INTERVAL_NS + FAST_INTERVAL_NS
             interval_ns = FAST_INTERVAL_NS if is_fault_near else INTERVAL_NS
             with suppress(TimeoutError):
                 async with asyncio.timeout(interval_ns / 1e9):
-                    done = await incarnation.waiters.get()
+                    done = await incarnation.requested_rounds.get()
 
     async def _poll_once(self, incarnation: _Incarnation) -> None:
         await self._poll_status(incarnation)
@@ -274,7 +284,9 @@ class Poller:
             return
         node = incarnation.member.node.name
         sent_ns = self._now()
-        incarnation.status = status = await self._query("status", incarnation.member, parse_status)
+        incarnation.status = status = await self._ask_and_parse(
+            "status", incarnation.member, parse_status
+        )
         if status is None:
             return
 
@@ -300,15 +312,15 @@ class Poller:
     async def _poll_log(self, incarnation: _Incarnation) -> None:
         node = incarnation.member.node.name
         sent_ns = self._now()
-        log = await self._query("log", incarnation.member, parse_log)
+        log = await self._ask_and_parse("log", incarnation.member, parse_log)
         now = self._now()
 
         # Read the log once more just before the next fault, if the backoff is over by then.
         backoff_ns = LOG_BACKOFF_FACTOR * (now - sent_ns)
         incarnation.log_due_ns = now + max(LOG_INTERVAL_NS, backoff_ns)
-        latest_ns = self._next_fault_ns() - INTERVAL_NS
-        if now + backoff_ns < latest_ns:
-            incarnation.log_due_ns = min(incarnation.log_due_ns, latest_ns)
+        before_fault_ns = self._next_fault_ns() - INTERVAL_NS
+        if now + backoff_ns < before_fault_ns:
+            incarnation.log_due_ns = min(incarnation.log_due_ns, before_fault_ns)
         if log is None:
             return
 
@@ -353,11 +365,13 @@ class Poller:
             error = user_error_in(self._guarded.method("log"), problem)
             self._guarded.report_fatal_user_error(str(error))
 
-    async def _query(self, name: str, member: PolledNode, parse: Callable[[object], T]) -> T | None:
+    async def _ask_and_parse(
+        self, name: str, member: PolledNode, parse: Callable[[object], T]
+    ) -> T | None:
         """Return the answer of the method ``name``, or ``None``; a bug in it ends the run."""
         method = self._guarded.method(name)
         try:
-            if (raw := await self._call(name, member)) is None:
+            if (raw := await self._ask_with_timeout(name, member)) is None:
                 return None
             # A long log would hold up the proxies.
             answer = await asyncio.to_thread(parse, raw) if name == "log" else parse(raw)
@@ -369,7 +383,7 @@ class Poller:
                 return None
             problem = f"{name}(): {error}"
         else:
-            self._no_answer_reasons.pop(name, None)
+            self._never_answered.pop(name, None)
             return answer
 
         # The method seems to have a bug. But a node that is dying may have broken off its answer.
@@ -378,13 +392,13 @@ class Poller:
             self._guarded.report_fatal_user_error(problem)
         return None
 
-    async def _call(self, name: str, member: PolledNode) -> object:
+    async def _ask_with_timeout(self, name: str, member: PolledNode) -> object:
         """Return what the method returns in time, or else ``None``.  Raises ``UserException``."""
         calls = self._calls[name, member.node.name]
         if len(calls) >= PENDING_CALLS_MAX:
             return None
         method = self._guarded.method(name)
-        call = asyncio.create_task(self._invoke(name, member))
+        call = asyncio.create_task(self._ask(name, member))
         calls.add(call)
         call.add_done_callback(calls.discard)
         try:
@@ -403,15 +417,18 @@ class Poller:
             self._record_no_answer(name, "it returned None")
         return answer
 
-    async def _invoke(self, name: str, member: PolledNode) -> object:
-        """Return what the method returns, yields or raises; nobody may wait for it any more."""
+    async def _ask(self, name: str, member: PolledNode) -> object:
+        """Return the method's answer, or its ``UserException``.
+
+        That is not raised, because nobody awaits this task after a time-out.
+        """
         node = member.node.name
         poll_task = self._tasks.get(node)
         try:
-            # Go on with the generator that ``status`` has returned earlier, if there is one.
-            answer = self._generators.pop(node, None) if name == "status" else None
-            if answer is None:
-                answer = await self._guarded.run(self._guarded.method(name), member.node)
+            if name == "status" and node in self._generators:  # An earlier call has returned it.
+                return await self._resume(self._generators.pop(node), node, poll_task)
+
+            answer = await self._guarded.run(self._guarded.method(name), member.node)
             if name == "status" and isinstance(answer, Generator | AsyncGenerator):
                 return await self._resume(answer, node, poll_task)
             if isinstance(answer, Iterator):
@@ -432,12 +449,10 @@ class Poller:
         status = await self._guarded.run(next if is_sync else anext, statuses, _EXHAUSTED)
         if status is _EXHAUSTED:
             return None
-        # If the answer is late, a new generator may have taken the place of this one.
-        if (
-            poll_task is not None
-            and self._tasks.get(node) is poll_task
-            and node not in self._generators
-        ):
+
+        is_same_incarnation = poll_task is not None and self._tasks.get(node) is poll_task
+        is_replaced = node in self._generators  # That happens if the answer is late.
+        if is_same_incarnation and not is_replaced:
             self._generators[node] = statuses
         else:
             self._discard(statuses)
@@ -454,8 +469,8 @@ class Poller:
         task.add_done_callback(self._closing.discard)
 
     def _record_no_answer(self, name: str, reason: str) -> None:
-        if name in self._no_answer_reasons:  # A method's first answer removes it for good.
-            self._no_answer_reasons[name] = reason
+        if name in self._never_answered:  # A method's first answer removes it for good.
+            self._never_answered[name] = reason
 
 
 async def _to_list(entries: AsyncIterator[object]) -> list[object]:

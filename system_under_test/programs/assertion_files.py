@@ -7,6 +7,7 @@ import os
 import pwd
 from collections.abc import Iterator
 from contextlib import suppress
+from dataclasses import dataclass
 from pathlib import Path
 from typing import Final
 
@@ -20,6 +21,18 @@ from hearsay.histories.cluster.event import Program
 OUTPUT_ENV_VAR: Final = "ANTITHESIS_SDK_LOCAL_OUTPUT"
 
 
+@dataclass(slots=True)
+class _WatchedFile:
+    """The file of one program; ``context`` has the lines that are shown with its violations."""
+
+    node: NodeId
+    program: Program
+    follower: AssertionFollower
+    context: tuple[str, ...] = ()
+    has_ended: bool = False
+    is_read_to_end: bool = False
+
+
 class AssertionFiles:
     """The files of one run.  Programs cannot share one, because most SDKs truncate it.
 
@@ -28,13 +41,7 @@ class AssertionFiles:
 
     def __init__(self) -> None:
         self._numbers: dict[str, Iterator[int]] = {}
-        self._files: dict[Path, tuple[NodeId, Program, AssertionFollower]] = {}
-        self._released: set[Path] = set()
-        self._running_tests: set[Path] = set()
-        """These are read only when their program has ended, so that its output can be shown."""
-        self._contexts: dict[Path, tuple[str, ...]] = {}
-        self._idle: set[Path] = set()
-        """The released files that have been read since; a run may have thousands of them."""
+        self._files: dict[Path, _WatchedFile] = {}
 
     def add(self, directory: Path, program: Program, user: str | None) -> Path:
         """Return a new file for a ``program`` that ``user`` runs for the node in ``directory``."""
@@ -47,9 +54,7 @@ class AssertionFiles:
             with wrap_os_errors(path):
                 path.touch()
                 os.chown(path, account.pw_uid, account.pw_gid)
-        if program == "test":
-            self._running_tests.add(path)
-        self._files[path] = node, program, AssertionFollower(path)
+        self._files[path] = _WatchedFile(node, program, AssertionFollower(path))
         return path
 
     def release(self, path: Path, context: tuple[str, ...] = ()) -> None:
@@ -57,31 +62,33 @@ class AssertionFiles:
 
         The lines of ``context`` are shown with its violations.
         """
-        self._contexts[path] = context
-        self._running_tests.discard(path)
-        self._released.add(path)
+        file = self._files[path]
+        file.context = context
+        file.has_ended = True
 
     def new_violations(self) -> list[tuple[NodeId, Assertion]]:
         """Return the violations since the last call; raise ``EnvironmentFailure`` if that fails."""
-        # A released file is read one last time now, and skipped from the next call on.
-        idle, self._idle = self._idle, self._released.copy()
         violations = []
-        for path, (node, program, follower) in self._files.copy().items():
-            if path in idle or path in self._running_tests:
+        for file in self._files.copy().values():
+            has_ended = file.has_ended  # It may end while we read, and must then be read again.
+            # A test is read only when it has ended, so that its output can be shown.  A run may
+            # have thousands of them.
+            is_running_test = file.program == "test" and not has_ended
+            if file.is_read_to_end or is_running_test:
                 continue
-            for assertion in follower.new_violations():
-                context = self._contexts.get(path, ())
-                violations.append(
-                    (node, structs.replace(assertion, program=program, context=context))
-                )
+
+            for assertion in file.follower.new_violations():
+                shown = structs.replace(assertion, program=file.program, context=file.context)
+                violations.append((file.node, shown))
+            file.is_read_to_end = has_ended
         return violations
 
     def close(self) -> None:
         """Delete the files that stayed empty; the others can still be read."""
-        self._idle.clear()  # A program may have left a daemon behind, which wrote on.
-        self._running_tests.clear()
-        for *_, follower in self._files.copy().values():
-            follower.delete_if_empty()
+        for file in self._files.copy().values():
+            file.has_ended = True
+            file.is_read_to_end = False  # A program may have left a daemon behind, which wrote on.
+            file.follower.delete_if_empty()
 
 
 def count_true_assertions(path: Path) -> int:
@@ -124,9 +131,12 @@ class AssertionFollower:
     def _new_lines(self) -> list[bytes]:
         with wrap_os_errors(self._path), suppress(FileNotFoundError), self._path.open("rb") as file:
             file.seek(self._offset - len(self._last_line))
-            if file.read(len(self._last_line)) != self._last_line:
+            was_rewritten = file.read(len(self._last_line)) != self._last_line
+            if was_rewritten:
                 # The node's command has run a second program, whose SDK began the file anew.
-                self._offset, self._last_line = file.seek(0), b""
+                file.seek(0)
+                self._offset, self._last_line = 0, b""
+
             *lines, rest = file.read().split(b"\n")
             if lines:
                 self._offset += sum(len(line) + 1 for line in lines)

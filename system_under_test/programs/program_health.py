@@ -3,6 +3,9 @@
 A restart is expensive, and a cold runtime causes the next time-outs, so a program is kept as long
 as there is hope.  But one that hangs, or that clings to a dead connection, must not make a healthy
 system look unavailable.
+
+A program is *cold* until its first successful call, and *warm* from then on.  The numbers here are
+guesses.
 """
 
 from __future__ import annotations
@@ -15,13 +18,17 @@ from hearsay.histories.calls.call import Indeterminate, Ok, Outcome
 from hearsay.histories.op import FOREVER
 
 LATE_ANSWER_WAIT_NS: Final = 5 * SECOND
-"""A warm program that blocks its client gets this long to answer a call that has timed out.
+"""A warm program that is not shared gets this long to answer a call that has timed out.
 
 That outlasts most pauses and elections, after which the answer usually comes.
 """
 
 UNKNOWN_IN_A_ROW_MAX: Final = 5
 """After this many answers "info" in a row, a program has probably lost its only connection."""
+
+
+_PROGRAMS_PER_RECOVERY: Final = 3
+"""A stuck program must be replaced, and its successor succeed, within the time for recovery."""
 
 
 class ProgramTimeouts(NamedTuple):
@@ -32,8 +39,7 @@ class ProgramTimeouts(NamedTuple):
 
     @classmethod
     def of(cls, connect_timeout_s: float, recovery_timeout_s: float = math.inf) -> Self:
-        """Return times that let a new program try, before a system counts as not recovered."""
-        warm_s = min(connect_timeout_s, recovery_timeout_s / 3)
+        warm_s = min(connect_timeout_s, recovery_timeout_s / _PROGRAMS_PER_RECOVERY)
         return cls(round(connect_timeout_s * SECOND), round(warm_s * SECOND))
 
 
@@ -44,41 +50,50 @@ class ProgramHealth:
         self._timeouts = timeouts
         self._is_shared = is_shared
         self._has_served = False
-        self._failing_since_ns: int = started_ns
-        """Since when it has been unready, or without a success; ``FOREVER`` while it works."""
-        self._overdue_since_ns: int = FOREVER
-        """When a call timed out that it has not answered since; ``FOREVER`` if there is none."""
+        self._failing_since_ns: int | None = started_ns
+        """Since when it has been unready, or without a success; ``None`` while it works."""
+        self._overdue_since_ns: int | None = None
+        """When a call timed out, if it has not answered since."""
         self._unknown_in_a_row = 0
 
     def record_ready(self) -> None:
-        self._failing_since_ns = FOREVER
+        self._failing_since_ns = None
 
     def record_timeout(self, now_ns: int) -> None:
-        self._failing_since_ns = min(self._failing_since_ns, now_ns)
+        self._record_failure(now_ns)
         self._overdue_since_ns = now_ns
 
     def record_answer(self, outcome: Outcome, now_ns: int) -> None:
         """Record an answer, even if it came too late for its call."""
-        self._overdue_since_ns = FOREVER
+        self._overdue_since_ns = None
         if isinstance(outcome, Ok):
             self._has_served = True
-            self._failing_since_ns = FOREVER
+            self._failing_since_ns = None
         else:
-            self._failing_since_ns = min(self._failing_since_ns, now_ns)
+            self._record_failure(now_ns)
 
         if isinstance(outcome, Indeterminate):
             self._unknown_in_a_row += 1
         else:
             self._unknown_in_a_row = 0
 
+    def _record_failure(self, now_ns: int) -> None:
+        if self._failing_since_ns is None:
+            self._failing_since_ns = now_ns
+
     def replace_at_ns(self) -> int:
-        """Return when to give up on the program if nothing changes; ``FOREVER`` or later: never."""
+        """Return when to give up on the program if nothing changes; ``FOREVER`` if it works."""
+        if self._failing_since_ns is None:
+            return FOREVER
         cold_ns, warm_ns = self._timeouts
         latest_ns = self._failing_since_ns + (warm_ns if self._has_served else cold_ns)
+
         # The quicker rules do not apply to a program that has never served, so that an outage or a
         # slow first call cannot cause one restart after the other.
         if self._is_shared or not self._has_served:
             return latest_ns
         if self._unknown_in_a_row >= UNKNOWN_IN_A_ROW_MAX:
-            return self._failing_since_ns
-        return min(latest_ns, self._overdue_since_ns + LATE_ANSWER_WAIT_NS)
+            return self._failing_since_ns  # That is in the past, so it means at once.
+        if self._overdue_since_ns is not None:
+            return min(latest_ns, self._overdue_since_ns + LATE_ANSWER_WAIT_NS)
+        return latest_ns

@@ -66,21 +66,22 @@ class RunningProgram:
         has_ended: True once it takes no more calls.
         was_stopped: True if Hearsay has ended it.
         error: How it broke the protocol, if it did.  It has then ended.
-        silence: What it did instead of answering; ``None`` once it has answered a call.
+        silence: What it has done so far instead of answering, for an error message.
+        has_answered: True once it has answered a call, in whatever way.
     """
 
     def __init__(self, spec: ProgramSpec, process: PipedProcess, timeouts: ProgramTimeouts) -> None:
         self.spec: Final = spec
         self.clients = 0
-        self.is_ready = self.has_ended = self.was_stopped = False
+        self.is_ready = self.has_ended = self.was_stopped = self.has_answered = False
         self.error: ProgramError | None = None
-        self.silence: str | None = f"did not print and flush {READY_LINE} in time"
+        self.silence = f"did not print and flush {READY_LINE} in time"
         self._process = process
         self._health = ProgramHealth(monotonic_ns(), timeouts, is_shared=spec.is_shared)
         self._last_id = 0
         self._unanswered: dict[int, asyncio.Future[Answer | None]] = {}
         """A call that has timed out stays here, cancelled, so that its late answer is no error."""
-        self._need_not_wait = asyncio.Event()
+        self._is_available_or_ended = asyncio.Event()
         """Set while the program can take a call, and once it has ended."""
         self.reader: Final = asyncio.create_task(self._read_until_end())
 
@@ -93,7 +94,7 @@ class RunningProgram:
         """Wait until the program can take a call or has ended; stop it if that takes too long."""
         try:
             async with asyncio.timeout((self._health.replace_at_ns() - monotonic_ns()) / 1e9):
-                await self._need_not_wait.wait()
+                await self._is_available_or_ended.wait()
         except TimeoutError:
             self.stop()
 
@@ -102,7 +103,7 @@ class RunningProgram:
         self._last_id += 1
         self._unanswered[self._last_id] = answer = asyncio.Future[Answer | None]()
         if not self.spec.is_shared:
-            self._need_not_wait.clear()
+            self._is_available_or_ended.clear()
         self._process.write(encode_call(self._last_id, call, client))
         try:
             return await answer
@@ -141,9 +142,9 @@ class RunningProgram:
         end = describe_exit(await self._process.kill())
         if self.was_stopped:
             end = "was replaced, because its calls had stopped succeeding"
-        elif self.silence is not None:
+        else:
             self.silence = end
-        self._need_not_wait.set()
+        self._is_available_or_ended.set()
         for answer in self._unanswered.values():
             if not answer.cancelled():
                 answer.set_result(None)
@@ -156,7 +157,9 @@ class RunningProgram:
             line = await stdout.readline()
             # The Antithesis SDK for Python prints its banner on stdout, and then an empty line.
             if is_sdk_banner(line.decode(errors="replace").rstrip()):
-                line = (await stdout.readline()).removeprefix(b"\n") or await stdout.readline()
+                line = await stdout.readline()
+                if line == b"\n":
+                    line = await stdout.readline()
         except ValueError as error:
             problem = f"the client program printed a line of over {ANSWER_BYTES_MAX:,} bytes"
             raise ProgramError(problem) from error
@@ -171,7 +174,7 @@ class RunningProgram:
             self._health.record_ready()
         else:
             raise wrong_line(line, f"its first line must be {READY_LINE}")
-        self._need_not_wait.set()
+        self._is_available_or_ended.set()
 
     def _accept_answer(self, line: bytes) -> None:
         try:
@@ -180,7 +183,7 @@ class RunningProgram:
             raise wrong_line(line, str(error)) from error
         if (answer := self._unanswered.pop(call_id, None)) is None:
             raise wrong_line(line, f"no call with the id {call_id} is waiting for an answer")
-        self.silence = None
+        self.has_answered = True
         self._health.record_answer(outcome, monotonic_ns())
         if not answer.cancelled():
             answer.set_result(Answer(outcome, line))
@@ -209,7 +212,7 @@ class ProgramPool:
     @property
     def has_answer(self) -> bool:
         """Return whether any program has answered a call, in whatever way."""
-        return self._had_answer or any(program.silence is None for program in self._programs)
+        return self._had_answer or any(program.has_answered for program in self._programs)
 
     def take(
         self, spec: ProgramSpec, spawn: Callable[[], PipedProcess]
@@ -221,6 +224,7 @@ class ProgramPool:
         Raises:
             ProgramError: A program has broken the protocol, perhaps while no client was using it.
         """
+        self._raise_protocol_error()
         self._forget_ended()
         usable = [
             program
@@ -231,12 +235,11 @@ class ProgramPool:
             program.stop_if_hopeless()
 
         alive = [program for program in usable if not program.has_ended]
-        if alive:
-            program = max(alive, key=lambda candidate: candidate.is_available)
-        else:
-            program = self._start(spec, spawn)
+        available = [program for program in alive if program.is_available]
+        is_new = not alive
+        program = self._start(spec, spawn) if is_new else (available or alive)[0]
         program.clients += 1
-        return program, not alive
+        return program, is_new
 
     def release(self, program: RunningProgram) -> None:
         """Keep ``program`` for the next client."""
@@ -249,10 +252,12 @@ class ProgramPool:
         if self._programs:
             await asyncio.wait([program.reader for program in self._programs])
 
-    def _forget_ended(self) -> None:
+    def _raise_protocol_error(self) -> None:
         for program in self._programs:
             if program.error is not None:
                 raise program.error
+
+    def _forget_ended(self) -> None:
         # Remember the answers of the programs that are dropped below.
         self._had_answer = self.has_answer
         self._programs = [program for program in self._programs if not program.reader.done()]

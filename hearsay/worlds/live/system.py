@@ -311,13 +311,13 @@ class LiveSystem:
         )
 
         start_s = round((self._clock.now() - began) / 1e9)
-        nodes.finish_set_up(restart_timeout_min_s=RESTART_TIMEOUT_FACTOR * start_s)
+        nodes.finish_first_start(restart_timeout_min_s=RESTART_TIMEOUT_FACTOR * start_s)
 
     async def _await_ready(self) -> None:
         """Wait until all nodes are ready, except those that keep exiting by design."""
 
         async def not_ready_reason(node: NodeId) -> str | None:
-            if node in self.nodes.restarting():
+            if node in self.nodes.on_probation():
                 return None
             reason = await self.nodes.not_ready_reason(node)
             return reason and self.with_no_leader_hint(reason)
@@ -329,7 +329,7 @@ class LiveSystem:
 
     async def _await_self_restarting_nodes(self, *, is_setup_due: bool) -> None:
         """Wait for the nodes that ``_await_ready`` has left out; see ``Nodes.await_restarts``."""
-        if self.nodes.restarting():
+        if self.nodes.on_probation():
             await self.nodes.await_restarts(is_setup_due=is_setup_due)
             await self._await_ready()
 
@@ -339,12 +339,12 @@ class LiveSystem:
             task.cancel()
         await self.polling.close()
         await self.disks.disarm()
-        await self.nodes.cancel_starts()
+        await self.nodes.begin_closing()
         pending = itertools.chain.from_iterable(self._pending_connects.values())
         await wait_all(client.close() for connections in pending for client in connections.values())
         await wait_all(client.close() for client in self._first_clients.values())
         await self.guarded.close_programs()
-        if self.nodes.is_set_up:
+        if self.nodes.has_started_once:
             await self._links.heal()
             await self.operator.close()
             await self.guarded.teardown(self.nodes.all)
@@ -458,7 +458,7 @@ class LiveSystem:
         """
         # A node may fail because its image is read-only.  During the first start, the error says so
         # itself.  And with a read-only fault, we cannot tell which of the two the node has met.
-        may_blame_image = self.nodes.is_set_up and not self._has_read_only_faults
+        may_blame_image = self.nodes.has_started_once and not self._has_read_only_faults
         for node in filter(self.names.__contains__, nodes):
             text = (
                 self._supervisors.possible_cause(node)

@@ -44,9 +44,14 @@ from hearsay.system_under_test.programs.program_pool import ProgramError
 from hearsay.workloads.shapes import Answers, describe_shape, has_shape, intended_answer
 
 CLOSE_TIMEOUT_S: Final = 2.0
+"""How long a client may take to close before it is left behind; a guess."""
 
 DoneCallback = Callable[[Outcome, int], None]
 """A callback for the end of a call: its outcome, and the ``monotonic_ns`` taken beside the call."""
+
+
+_ConnectProblem: TypeAlias = Failed | UserException
+"""``Failed`` if the system is unreachable; otherwise the user's code or program is at fault."""
 
 
 class OperationClient(Protocol):
@@ -96,12 +101,13 @@ class GuardedClient(OperationClient):
         self._node = node
         self._thread = UserThread()
         self._client: Client | None = None
-        self._connecting: asyncio.Task[Failed | UserException | None] | None = None
+        self._connect_attempt: asyncio.Task[_ConnectProblem | None] | None = None
+        """It stays here, running or finished, until a call has taken its result."""
         self._start_job: Callable[[Job], None] | None = None
         self._in_flight: Job | asyncio.Task[None] | None = None
         self._attributes: Mapping[str, object] = {}
-        """The latest client's attributes; once it is closed, only what ``last_node`` needs."""
-        self._class_last_node: object = None
+        """The latest client's attributes; in ``asked`` it may name the node that got a call."""
+        self._asked_of_class: object = None
         """The attribute ``asked`` of the client's class, if the instance does not set its own."""
         self._is_call_sent = False
         self._function = ""
@@ -113,7 +119,7 @@ class GuardedClient(OperationClient):
 
     @property
     def connecting(self) -> bool:
-        return self._connecting is not None and not self._is_call_sent
+        return self._connect_attempt is not None and not self._is_call_sent
 
     @property
     def last_node(self) -> str:
@@ -125,15 +131,15 @@ class GuardedClient(OperationClient):
         if is_smart and not self._is_call_sent:
             return ""
         # This runs no code of the user, which could block.
-        name = self._attributes.get("asked", self._class_last_node)
+        name = self._attributes.get("asked", self._asked_of_class)
         if isinstance(name, str) and name in self._node.members:
             return name
         return "" if is_smart else self._node.name
 
-    def connect(self) -> asyncio.Task[Failed | UserException | None]:
+    def connect(self) -> asyncio.Task[_ConnectProblem | None]:
         """Begin to connect, unless that is under way; the next call learns how it ended."""
-        self._connecting = self._connecting or asyncio.create_task(self._connect())
-        return self._connecting
+        self._connect_attempt = self._connect_attempt or asyncio.create_task(self._connect())
+        return self._connect_attempt
 
     def send(self, call: Call, done: DoneCallback) -> None:
         """Make ``call``, which has an outcome whatever the user's client does.
@@ -141,8 +147,8 @@ class GuardedClient(OperationClient):
         The caller must abandon a call that takes too long.
         """
         self._function = function_of(call)
-        # ``_connect_and_send`` learns how connecting has ended, and then calls this method again.
-        if self._client is None or self._start_job is None or self._connecting is not None:
+        if self._client is None or self._start_job is None or self._connect_attempt is not None:
+            # Connect first, or learn how that has ended; this method is then called again.
             self._is_call_sent = False
             self._in_flight = spawn(self._connect_and_send(call, done))
             return
@@ -164,8 +170,8 @@ class GuardedClient(OperationClient):
     async def close(self) -> None:
         """Close the user's client; give up after ``CLOSE_TIMEOUT_S``."""
         self.abandon()
-        if self._connecting is not None:
-            self._connecting.cancel()
+        if self._connect_attempt is not None:
+            self._connect_attempt.cancel()
         await self._disconnect()
         self._thread.close()
 
@@ -174,9 +180,9 @@ class GuardedClient(OperationClient):
         if client is None:
             return
 
-        # A client closes its socket, but not the file from ``makefile``, so the connection lasts as
-        # long as its attributes.  Ninety of those would occupy all the workers of a node.
-        self._attributes = {"asked": self._attributes.get("asked", self._class_last_node)}
+        # Let go of the client's other attributes.  A file from ``socket.makefile`` among them would
+        # keep the connection open, and some dozens of those can occupy all workers of a node.
+        self._attributes = {"asked": self._attributes.get("asked", self._asked_of_class)}
 
         try:
             async with asyncio.timeout(CLOSE_TIMEOUT_S):
@@ -189,33 +195,37 @@ class GuardedClient(OperationClient):
 
     async def _connect_and_send(self, call: Call, done: DoneCallback) -> None:
         problem = await asyncio.shield(self.connect())
-        self._connecting = None
+        self._connect_attempt = None
         if problem is None:
             self.send(call, done)
         elif isinstance(problem, UserException):
-            self._on_result(call, done, problem, monotonic_ns())
+            self._on_error(done, problem, monotonic_ns())
         else:
             self._complete(done, problem, monotonic_ns())
 
     def _on_result(self, call: Call, done: DoneCallback, answer: object, at_ns: int) -> None:
-        outcome = answer if isinstance(answer, UserException) else self._outcome(call, answer)
-        if not isinstance(outcome, UserException):
-            self._complete(done, outcome, at_ns)
-        elif isinstance(outcome.__cause__, ProgramError):
-            self._complete(done, Indeterminate(str(outcome.__cause__)), at_ns)
-            self._system.report_fatal_user_error(str(outcome.__cause__))
-        elif outcome.__cause__ and self._system.system.clients.is_refusal(outcome.__cause__):
-            self._in_flight = spawn(self._on_refusal(done, Failed(outcome.message)))
-        elif isinstance(outcome.__cause__, MalformedAnswer):
-            self._complete(done, Indeterminate(str(outcome.__cause__), code=Code.MALFORMED), at_ns)
-        elif outcome.is_user_error:
-            self._complete(
-                done, Indeterminate(str(outcome), code=Code.CLIENT_CRASHED), at_ns, str(outcome)
-            )
+        result = answer if isinstance(answer, UserException) else self._validate(call, answer)
+        if isinstance(result, UserException):
+            self._on_error(done, result, at_ns)
+        else:
+            self._complete(done, result, at_ns)
+
+    def _on_error(self, done: DoneCallback, error: UserException, at_ns: int) -> None:
+        cause = error.__cause__
+        if isinstance(cause, ProgramError):
+            self._complete(done, Indeterminate(str(cause)), at_ns)
+            self._system.report_fatal_user_error(str(cause))
+        elif cause and self._system.system.clients.is_refusal(cause):
+            self._in_flight = spawn(self._on_refusal(done, Failed(error.message)))
+        elif isinstance(cause, MalformedAnswer):
+            self._complete(done, Indeterminate(str(cause), code=Code.MALFORMED), at_ns)
+        elif error.is_user_error:
+            crashed = Indeterminate(str(error), code=Code.CLIENT_CRASHED)
+            self._complete(done, crashed, at_ns, user_error=str(error))
         else:
             # Omit the line of code for errors of the system, so that calls that failed for the
             # same reason are counted together.
-            self._complete(done, Indeterminate(outcome.message), at_ns)
+            self._complete(done, Indeterminate(error.message), at_ns)
 
     async def _on_refusal(self, done: DoneCallback, outcome: Failed) -> None:
         await self._disconnect()  # Disconnect to discard any half-done transaction.
@@ -230,7 +240,8 @@ class GuardedClient(OperationClient):
         self._system.record_end(self._function, outcome, user_error)
         done(outcome, at_ns)
 
-    def _outcome(self, call: Call, answer: object) -> Outcome | UserException:
+    def _validate(self, call: Call, answer: object) -> Outcome | UserException:
+        """Return the outcome for ``answer``; if it is malformed, report and return the error."""
         try:
             outcome = _to_outcome(answer, call, self._system.shapes, self._system.sent_kinds)
             _require_shape(self._system.shapes, call, outcome)
@@ -245,8 +256,8 @@ class GuardedClient(OperationClient):
             return user_error
         return without_prefix(call, outcome, self._node.prefix)
 
-    async def _connect(self) -> Failed | UserException | None:
-        """Connect the user's client, or return what went wrong: nobody may be awaiting this."""
+    async def _connect(self) -> _ConnectProblem | None:
+        """Connect the user's client, or return what went wrong: this may never be awaited."""
         if self._client is not None:
             return None
         timeout_s = self._system.system.clients.connect_timeout_s
@@ -271,7 +282,7 @@ class GuardedClient(OperationClient):
             return error
         self._start_job = self._system.job_starter(self._client.call, self._thread)
         self._attributes = getattr(self._client, "__dict__", {})
-        self._class_last_node = getattr_static(type(self._client), "asked", None)
+        self._asked_of_class = getattr_static(type(self._client), "asked", None)
         return None
 
 
@@ -302,9 +313,10 @@ class RoutedClient(OperationClient):
                 leaves its connections here, and the next process goes on with them.
         """
         self._pending_connections = pending_connections
-        # The node of the latest call, and the one that ``connect`` has chosen for the first; each
-        # is "" while there is none.
-        self._current_node = self._first_node = ""
+        self._current_node: str | None = None
+        """The node of the latest call."""
+        self._preconnected_node: str | None = None
+        """The node that ``connect`` has chosen, until the first call goes there."""
         self._system = system
         self._nodes = nodes
         self._is_serving = is_serving
@@ -318,12 +330,12 @@ class RoutedClient(OperationClient):
 
     @property
     def connecting(self) -> bool:
-        return bool(self._current_node) and self._clients[self._current_node].connecting
+        return self._current_node is not None and self._clients[self._current_node].connecting
 
     def connect(self) -> asyncio.Task[object]:
         """Begin to connect to the node that gets the first call."""
-        self._first_node = self._choose_node()
-        return self._client_of(self._first_node).connect()
+        self._preconnected_node = self._choose_node()
+        return self._client_of(self._preconnected_node).connect()
 
     def send(self, call: Call, done: DoneCallback) -> None:
         """Make ``call`` to one node.
@@ -332,8 +344,8 @@ class RoutedClient(OperationClient):
         trying. (The proxy would accept the connection, and the outcome would then be
         indeterminate.)
         """
-        self._current_node = name = self._first_node or self._choose_node()
-        self._first_node = ""
+        self._current_node = name = self._preconnected_node or self._choose_node()
+        self._preconnected_node = None
         client = self._client_of(name)
         if not self._is_serving(name) and not client.connected:
             done(Failed(f"no connection: {name} is down"), monotonic_ns())
@@ -341,12 +353,13 @@ class RoutedClient(OperationClient):
             client.send(call, done)
 
     def abandon(self) -> None:
-        if self._current_node:
-            self._clients[self._current_node].abandon()
-            if self._clients[self._current_node].connecting:
-                self._pending_connections.append(self._clients)
-                self._clients = {}
-                self._current_node = ""
+        if self._current_node is None:
+            return
+        self._clients[self._current_node].abandon()
+        if self.connecting:  # Leave the connections to the next process.
+            self._pending_connections.append(self._clients)
+            self._clients = {}
+            self._current_node = None
 
     async def close(self) -> None:
         """Close all clients at the same time, unless the last call was still connecting."""
@@ -354,7 +367,7 @@ class RoutedClient(OperationClient):
         await asyncio.gather(*(client.close() for client in self._clients.values()))
 
     def _client_of(self, name: str) -> GuardedClient:
-        if not self._clients and self._pending_connections:
+        if not self._clients and self._pending_connections:  # An earlier process has left some.
             self._clients = self._pending_connections.pop(0)
         if name not in self._clients:
             nodes = tuple(self._nodes.values())

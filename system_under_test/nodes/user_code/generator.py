@@ -30,7 +30,7 @@ from hearsay.workloads.generators.combinators import Cautious
 T = TypeVar("T")
 
 STEP_MAX_S: Final = 10.0
-"""The time that a workload may take for one call; the whole run waits for it."""
+"""The time that a workload may take for one call; the whole run waits for it; a guess."""
 
 
 def generator_of(workload: Workload, argument: object, *, is_final: bool = False) -> Generator:
@@ -50,8 +50,8 @@ def generator_of(workload: Workload, argument: object, *, is_final: bool = False
     method = make
     if getattr(make, "__func__", None) in (Workload.generator, Workload.final_generator):
         method = workload.final_calls if is_final else workload.calls
-    guard = _GuardedGenerator(f"the workload {workload.name}", method, WatchdogThread(), Calls(()))
-    return guard.wrap(guard.call_user_code(make, argument))
+    guard = _Guard(f"the workload {workload.name}", method, WatchdogThread())
+    return guard.wrap(guard.call(make, argument))
 
 
 def final_calls_of(workload: Workload) -> Sequence[Call]:
@@ -59,19 +59,19 @@ def final_calls_of(workload: Workload) -> Sequence[Call]:
     method = workload.final_calls
     if getattr(method, "__func__", None) is Workload.final_calls:
         return ()
-    guard = _GuardedGenerator(f"the workload {workload.name}", method, WatchdogThread(), Calls(()))
-    return guard.call_user_code(
-        lambda count: [_checked(call) for call in islice(method(), count)], FINAL_CALLS_MAX
-    )
+    guard = _Guard(f"the workload {workload.name}", method, WatchdogThread())
+    return guard.call(lambda: [_checked(call) for call in islice(method(), FINAL_CALLS_MAX)])
 
 
 def _checked(call: Call) -> Call:
     """Return ``call`` frozen.  Raises UnsupportedValue, also if it lacks ``read_only``."""
     call = freeze_call(call)
+    if isinstance(call, Struct):  # Only stock calls are structs.
+        return call
+
     kind = type(call)
     is_declared = hasattr(kind, "read_only") or "read_only" in fields_of(call)
-    # Stock calls are structs.  A user's call is not, and must declare ``read_only`` itself.
-    if not (isinstance(call, Struct) or (is_declared and type(call.read_only) is bool)):
+    if not is_declared or type(call.read_only) is not bool:
         raise UnsupportedValue(
             f"the class {kind.__name__} must say whether such a call only reads: add the line"
             " 'read_only = True' to it if the call never changes anything, and else"
@@ -81,50 +81,57 @@ def _checked(call: Call) -> Call:
 
 
 @dataclass(frozen=True, slots=True)
-class _GuardedGenerator:
-    """Guards ``inner``, which the user's ``method`` has made; ``label`` names it in messages."""
+class _Guard:
+    """Runs a workload's code, and blames errors on ``method``; ``label`` names it in messages."""
 
     label: str
     method: Callable[..., object]
     thread: WatchdogThread
-    inner: Generator
 
-    def next(self, context: Context) -> tuple[Decision, Generator]:
-        answer: object = self.call_user_code(self.inner.next, context)
-        match answer:
-            case Invoke(process, call), next_generator if process in context.free:
-                try:
-                    return Invoke(process, _checked(call)), self.wrap(next_generator)
-                except UnsupportedValue as error:
-                    raise user_error_in(self.method, f"{self.label}: {error}") from error
-            case Pending() | Exhausted() as decision, next_generator:
-                return decision, self.wrap(next_generator)
-            case _:
-                raise user_error_in(
-                    self.method,
-                    f"{self.label}: next() returned {answer!r:.80}, not a pair of a step"
-                    " (Invoke for a free process, Pending or Exhausted) and a generator",
-                )
+    def call(self, function: Callable[..., T], *arguments: object) -> T:
+        def work() -> T:
+            with wrap_user_errors(self.label, self.method):
+                return function(*arguments)
 
-    def update(self, completion: Completion) -> Generator:
-        # The ``update`` of that wrapper runs no code of the user, so it needs no watchdog.  That
-        # saves two switches of threads.
-        if isinstance(self.inner, Cautious) and isinstance(self.inner.inner, Calls):
-            return self.wrap(self.inner.update(completion))
-        return self.wrap(self.call_user_code(self.inner.update, completion))
+        return self.thread.run(work, self.label, STEP_MAX_S)
 
     def wrap(self, inner: Any) -> _GuardedGenerator:
         if not (hasattr(inner, "next") and hasattr(inner, "update")):
-            raise user_error_in(
-                self.method,
-                f"{self.label}: {inner!r:.80} is not a generator; make one with hearsay.generators,"
-                " or yield the calls from calls(rng)",
+            raise self.error(
+                f"{inner!r:.80} is not a generator; make one with hearsay.generators,"
+                " or yield the calls from calls(rng)"
             )
-        return _GuardedGenerator(self.label, self.method, self.thread, inner)
+        return _GuardedGenerator(self, inner)
 
-    def call_user_code(self, function: Callable[[Any], T], argument: object) -> T:
-        def work() -> T:
-            with wrap_user_errors(self.label, self.method):
-                return function(argument)
+    def error(self, problem: str) -> Exception:
+        return user_error_in(self.method, f"{self.label}: {problem}")
 
-        return self.thread.run(work, self.label, STEP_MAX_S)
+
+@dataclass(frozen=True, slots=True)
+class _GuardedGenerator:
+    guard: _Guard
+    inner: Generator
+
+    def next(self, context: Context) -> tuple[Decision, Generator]:
+        guard = self.guard
+        answer: object = guard.call(self.inner.next, context)
+        match answer:
+            case Invoke(process, call), next_generator if process in context.free:
+                try:
+                    return Invoke(process, _checked(call)), guard.wrap(next_generator)
+                except UnsupportedValue as error:
+                    raise guard.error(str(error)) from error
+            case Pending() | Exhausted() as decision, next_generator:
+                return decision, guard.wrap(next_generator)
+            case _:
+                raise guard.error(
+                    f"next() returned {answer!r:.80}, not a pair of a step"
+                    " (Invoke for a free process, Pending or Exhausted) and a generator"
+                )
+
+    def update(self, completion: Completion) -> Generator:
+        # ``Workload.generator`` makes a ``Cautious(Calls(...))`` by default.  Its ``update`` runs
+        # no code of the user, so skip the watchdog and its two switches of threads.
+        if isinstance(self.inner, Cautious) and isinstance(self.inner.inner, Calls):
+            return self.guard.wrap(self.inner.update(completion))
+        return self.guard.wrap(self.guard.call(self.inner.update, completion))

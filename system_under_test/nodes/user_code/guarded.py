@@ -41,6 +41,7 @@ from hearsay.system_under_test.programs.program_health import ProgramTimeouts
 from hearsay.system_under_test.programs.program_pool import ProgramPool
 from hearsay.workloads.shapes import Answers
 
+# These time limits are guesses.
 COMMAND_TIMEOUT_S: Final = 60.0
 """The time limit of ``System.command``, which may prepare a node's files."""
 
@@ -77,9 +78,11 @@ class GuardedSystem:
         connect_client: Callable[..., Any] | None = None,
         on_user_error: Callable[[str], None] = lambda _: None,
     ) -> None:
-        """Guard ``system``; in a network of hosts, its methods and its clients have one each.
+        """Guard ``system``.
 
         Args:
+            harness_host: With ``--network hosts``, the host on which the system's methods run.
+            clients_host: Likewise for its clients.
             connect_client: The workload's own function that makes a client, in place of
                 ``System.connect``.
             on_user_error: Gets the description of the first bug, as soon as that is found.
@@ -123,11 +126,10 @@ class GuardedSystem:
                 await self._run_with_timeout(QUERY_TIMEOUT_S, self.programs.close)
 
     def raise_user_error(self) -> None:
-        """Raise ``UserCodeFailed`` if a bug was found in the user's Python code.
+        """Raise ``UserCodeFailed`` if a bug in the user's code leaves nothing to check.
 
-        Do not raise once a client call has succeeded. There is then a history worth checking, and
-        the bug is reported later.  But a bug in a fault leaves the system in a state for which
-        nobody can blame it.
+        That is so if no call has succeeded yet, or if the bug was fatal.  Any other is reported
+        after the check.
         """
         if self.user_error is not None and (self._is_error_fatal or not self.has_answered):
             raise UserCodeFailed(f"error in your code: {self.user_error}")
@@ -169,9 +171,9 @@ class GuardedSystem:
 
         command = command.with_sources(node.system_directory, node.directory)
         argv: Sequence[Any] = command.argv
-        if argv and all(isinstance(argument, list | tuple) and argument for argument in argv):
-            # The node is several programs. A shell starts the others in the background, and then
-            # becomes the first, so that the node lives as long as that one.
+        if _is_several_programs(argv):
+            # A shell starts the others in the background, and then becomes the first, so that the
+            # node lives as long as that one.
             command = replace(command, entrypoint=False)
             first, *others = (shlex.join(map(str, program)) for program in argv)
             argv = ["sh", "-c", " & ".join((*others, f"exec {first}"))]
@@ -328,30 +330,77 @@ class GuardedSystem:
         Raises:
             UserCodeFailed: The method timed out, has a bug, or returned a wrong type.
         """
-        answer = await self._query_typed(self.system.unsettled, str | Settling | None, nodes)
+        try:
+            answer = await self._query_typed(self.system.unsettled, str | Settling | None, nodes)
+        except _Unreachable as error:
+            answer = str(error)
         if isinstance(answer, Settling):
             return answer
+        # A plain text does not say whether a node lags or is out of touch, so it counts as both.
         return Settling(reason=answer, disconnected=answer)
 
     async def indispensable(self, node: Node, nodes: Sequence[Node]) -> str | None:
         """Return why ``node`` must keep its data now.  It raises as ``unsettled`` does."""
         if not overrides(self.system, "indispensable"):
             return None
-        reason: str | None = await self._query_typed(
-            self.method("indispensable"), str | None, node, nodes
-        )
+        try:
+            reason: str | None = await self._query_typed(
+                self.method("indispensable"), str | None, node, nodes
+            )
+        except _Unreachable as error:
+            return str(error)
         return reason
 
     async def sources(self, nodes: Sequence[Node]) -> dict[NodeId, NodeId]:
         """Return from whom each node replicates, as far as the system can tell."""
         if overrides(self.system, "sources"):
-            with suppress(UserCodeFailed):
+            with suppress(UserCodeFailed, _Unreachable):
                 found = await self._query_typed(self.method("sources"), dict[str, str], nodes)
-                # Instead of a dict, the result may be the text of an error of the user's driver.
-                return found if isinstance(found, dict) else {}
+                return cast("dict[NodeId, NodeId]", found)
         return {}
 
+    # --- blaming the user's code -----------------------------------------------
+
+    def record_end(self, function: str, outcome: Outcome, user_error: str | None = None) -> None:
+        """Record how a call of ``function`` ended, to detect a broken client early.
+
+        ``user_error`` is the error message if a bug in that code made the call raise an exception.
+        """
+        if isinstance(outcome, Ok):
+            self.has_answered = True
+        self._broken_client.record_end(function, user_error)
+        if user_error is not None:
+            self.report_crashes(self._broken_client.problem())
+
+    def record_node_death(self) -> None:
+        self.has_node_died = True
+
+    def report_crashes(self, problem: str | None) -> None:
+        """Blame the user's code if its clients keep crashing, unless a node has died."""
+        if problem is not None and not self.has_node_died:
+            self.report_user_error(problem)
+
+    def report_user_error(self, problem: str) -> None:
+        """Record the first bug in the user's code, and pass it to ``on_user_error``."""
+        if self.user_error is None:
+            self.user_error = problem
+            self._on_user_error(problem)
+
+    def report_fatal_user_error(self, problem: str) -> None:
+        """Record a bug after which the run gets no verdict: in a fault, a poll or a client program.
+
+        If ``kill()`` raises halfway, say, nobody knows in what state the node is.
+        """
+        self._is_error_fatal = True
+        self.report_user_error(problem)
+
     # --- running the user's code -----------------------------------------------
+    #
+    #   method              time limit         what an error becomes
+    #   run, run_client     none               UserException
+    #   _run_with_timeout   the given one      UserException
+    #   _run_or_fail        the given one      UserCodeFailed
+    #   _query              QUERY_TIMEOUT_S    _Unreachable, or UserCodeFailed for a bug
 
     async def run(
         self, function: Callable[..., Any], *arguments: object, thread: UserThread | None = None
@@ -412,39 +461,6 @@ class GuardedSystem:
             raise answer
         return answer
 
-    def record_end(self, function: str, outcome: Outcome, user_error: str | None = None) -> None:
-        """Record how a call of ``function`` ended, to detect a broken client early.
-
-        ``user_error`` is the error message if a bug in that code made the call raise an exception.
-        """
-        if isinstance(outcome, Ok):
-            self.has_answered = True
-        self._broken_client.record_end(function, user_error)
-        if user_error is not None:
-            self.report_crashes(self._broken_client.problem())
-
-    def record_node_death(self) -> None:
-        self.has_node_died = True
-
-    def report_crashes(self, problem: str | None) -> None:
-        """Blame the user's code if its clients keep crashing, unless a node has died."""
-        if problem is not None and not self.has_node_died:
-            self.report_user_error(problem)
-
-    def report_user_error(self, problem: str) -> None:
-        """Record the first bug in the user's code, and pass it to ``on_user_error``."""
-        if self.user_error is None:
-            self.user_error = problem
-            self._on_user_error(problem)
-
-    def report_fatal_user_error(self, problem: str) -> None:
-        """Do as ``report_user_error`` for a method of a fault or of the polls, or a client program.
-
-        The run gets no verdict.
-        """
-        self._is_error_fatal = True
-        self.report_user_error(problem)
-
     async def _run_with_timeout(
         self, timeout_s: float, function: Callable[..., Any], *arguments: object
     ) -> Any:
@@ -486,18 +502,8 @@ class GuardedSystem:
             raise UserCodeFailed(f"{name}: {error}") from error
 
     async def _query_typed(self, method: Callable[..., Any], kind: Any, *arguments: object) -> Any:
-        """Return an answer of this ``kind``, or the text of an error of the user's driver.
-
-        For ``unsettled`` and ``indispensable``, a text means "no, because", so an error such as
-        "connection refused" serves as that reason.
-
-        Raises:
-            UserCodeFailed: The method timed out, has a bug, or returned something else.
-        """
-        try:
-            answer = await self._query(method, *arguments)
-        except _Unreachable as error:
-            return str(error)
+        """Do as ``_query``; an answer that is not of this ``kind`` is a bug, too."""
+        answer = await self._query(method, *arguments)
         try:
             # As a dict, a dataclass has its fields checked, too.
             return msgspec.convert(asdict(answer) if isinstance(answer, Settling) else answer, kind)
@@ -513,6 +519,10 @@ class GuardedSystem:
 
 class _Unreachable(Exception):
     """The user's ``ready``, ``leader`` or ``unsettled`` failed because a node is unreachable."""
+
+
+def _is_several_programs(argv: Sequence[object]) -> bool:
+    return bool(argv) and all(isinstance(part, list | tuple) and part for part in argv)
 
 
 def node_arguments(

@@ -13,7 +13,7 @@ import logging
 import queue
 import threading
 import traceback
-from collections.abc import Awaitable, Callable, Iterator, Sequence, Sized
+from collections.abc import Awaitable, Callable, Iterator, Sequence
 from contextlib import contextmanager, suppress
 from dataclasses import dataclass
 from functools import partial
@@ -27,19 +27,22 @@ from hearsay.system_under_test.nodes.user_code.mailbox import Mailbox
 from hearsay.system_under_test.nodes.user_code.wake_chain import WakeChain
 from hearsay.system_under_test.programs.hosts.host import Host, HostLoop, on_host, set_host
 
+# These times are guesses.
 BLOCKED_MAX_S: Final = 5.0
 """User code that blocks its event loop for this many seconds is reported as a bug."""
 
 HEARTBEAT_INTERVAL_S: Final = 0.5
+"""How often we look whether the loop is blocked."""
 SHUTDOWN_TIMEOUT_S: Final = 1.0
+"""How long cancelled tasks may take to end; their thread gets as long again."""
 
 
 async def run_inline(function: Callable[..., Any], *arguments: object) -> Any:
     """Call ``function``, async or plain, in the running event loop, and return its answer.
 
     Raises:
-        UserException: The function raised any exception.  But if it is Hearsay's own, only errors
-            of the network count as the system's; the others pass unchanged.
+        UserException: The function raised.  Only a bug in one of Hearsay's own functions, which is
+            any error but a ``ConnectionError``, passes unchanged.
     """
     try:
         answer = function(*arguments)
@@ -64,6 +67,12 @@ class Job:
     done: Callable[[Any, int], None]
     is_cancelled: bool = False
     task: asyncio.Task[None] | None = None
+    awaitable: object = None
+    """What a plain function has returned, if the event loop must still await that."""
+
+    def continue_with(self, awaitable: object) -> None:
+        self.awaitable = awaitable
+        self.function, self.arguments = _await_result, (awaitable,)
 
     def cancel(self) -> None:
         """Cancel a coroutine; a plain function may still be called.  Nobody waits for either."""
@@ -74,8 +83,8 @@ class Job:
 
     def close_coroutine(self) -> None:
         """Close the coroutine that a plain function returned too late, or Python warns of it."""
-        if self.function is _await_result and inspect.iscoroutine(coroutine := self.arguments[0]):
-            coroutine.close()
+        if inspect.iscoroutine(self.awaitable):
+            self.awaitable.close()
 
     def complete(self, answer: object, at_ns: int) -> None:
         self.task = None
@@ -131,11 +140,8 @@ class UserLoop:
         self._loop = HostLoop()
         self._thread = threading.Thread(target=self._serve, name="user code", daemon=True)
         self._is_closed = False
-        self._tasks: set[asyncio.Task[None] | None] = set()
-        """The unfinished tasks.
-
-        The loop itself refers to them only weakly; see ``_cancel_all_tasks``.
-        """
+        self._kept_alive: set[asyncio.Task[None] | None] = set()
+        """The unfinished tasks, to which the loop itself refers only weakly."""
         self._jobs = Mailbox(self._loop, self._begin)
         self._answers = Mailbox(asyncio.get_running_loop(), Job.complete)
         self._chain = WakeChain(self._answers.deliver)
@@ -151,9 +157,9 @@ class UserLoop:
         thread.start()
 
     def start_chained(self, thread: UserThread, job: Job) -> None:
-        """Do as ``start_in_thread`` for one of many calls.
+        """Do as ``start_in_thread`` through the ``WakeChain``, which is cheaper for many calls.
 
-        It is lost if ``thread`` closes first.
+        If ``thread`` is closed before its turn, the job never runs.
         """
         self._chain.add(partial(thread.submit, partial(self._call_chained, job)))
 
@@ -185,10 +191,9 @@ class UserLoop:
     def _call_chained(self, job: Job) -> None:
         self._chain.wake_next()
         if not job.is_cancelled:  # The client may be closed by now.
-            self._call(job, self._chain.waiting)
+            self._call(job, is_chained=True)
 
-    def _call(self, job: Job, waiting: Sized = ()) -> None:
-        """Run ``job``; ``waiting`` is the live queue of its ``WakeChain``, if it is in one."""
+    def _call(self, job: Job, *, is_chained: bool = False) -> None:
         try:
             if job.host is not None:
                 set_host(job.host)
@@ -198,8 +203,7 @@ class UserLoop:
 
         if hasattr(type(answer), "__await__"):
             # A plain function has returned an awaitable, so the job goes on in the event loop.
-            job.function = _await_result
-            job.arguments = (answer,)
+            job.continue_with(answer)
             if job.is_cancelled:
                 job.close_coroutine()
             else:
@@ -208,7 +212,7 @@ class UserLoop:
         else:
             self._answers.put(job, answer, monotonic_ns())
             # While calls are waiting, the last of them or the chain's timer fetches all answers.
-            if not waiting:
+            if not (is_chained and self._chain.waiting):
                 self._answers.wake()
 
         # An exception refers to this frame.  In that cycle, a closed client and whatever it has not
@@ -223,7 +227,7 @@ class UserLoop:
 
     async def _await(self, job: Job) -> None:
         job.task = task = asyncio.current_task(self._loop)
-        self._tasks.add(task)
+        self._kept_alive.add(task)
         try:
             if job.is_cancelled:
                 job.close_coroutine()
@@ -236,7 +240,7 @@ class UserLoop:
             self._answers.put(job, wrap_exception(error, job.function), monotonic_ns())
             self._answers.wake()
         finally:
-            self._tasks.discard(task)
+            self._kept_alive.discard(task)
 
     def _serve(self) -> None:
         while not self._is_closed:

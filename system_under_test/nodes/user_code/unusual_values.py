@@ -28,8 +28,8 @@ class UnusualKind(Enum):
 class SentKinds:
     """The kinds of values that calls have sent or stored so far.
 
-    Besides the unusual kinds, it has the ``SentValue`` kinds: a scalar, an element or a list.  From
-    those, Hearsay infers which lists can be answers if the workload declares no shape.
+    Besides the unusual kinds, it has the ``SentValue`` kinds.  For example, if calls have stored
+    only single numbers, ``Ok((5,))`` from a read is a client's slip for ``Ok(5)``.
     """
 
     def __init__(self) -> None:
@@ -40,15 +40,17 @@ class SentKinds:
 
     def record(self, call: Call) -> None:
         self._kinds.update(sent_value_kinds(call))
+        if not (isinstance(call, Struct) and _is_plain(call)):
+            self._kinds.update(kind for kind, _ in find_unusual((call,)))
 
-        # This runs for every call. Most have only integers and a key like "k1", and return here.
-        if isinstance(call, Struct):
-            for part in astuple(call):
-                if type(part) not in PLAIN_TYPES and (type(part) is not str or part.isdecimal()):
-                    break
-            else:
-                return
-        self._kinds.update(kind for kind, _ in find_unusual((call,)))
+
+def _is_plain(call: Struct) -> bool:
+    """Return quickly whether ``call`` has only integers and keys like "k1", as most have."""
+    for part in astuple(call):
+        is_key = type(part) is str and not part.isdecimal()
+        if not is_key and type(part) not in PLAIN_TYPES:
+            return False
+    return True
 
 
 def find_unusual(values: Iterable[object]) -> Iterator[tuple[UnusualKind, object]]:  # noqa: C901  It is a flat match.

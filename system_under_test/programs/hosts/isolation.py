@@ -1,7 +1,7 @@
 """Call a function in a copy of this process that has namespaces of its own.
 
 A process with threads cannot enter a user namespace, but its forked child has only one thread.  And
-that child has every object of the caller, wherever its class was defined.  There are three copies::
+that child has every object of the caller, wherever its class was defined.  There are three forks::
 
     the caller -> the keeper, which makes the namespaces -> process 1 in them -> the worker
 
@@ -47,6 +47,8 @@ _NAMESPACES: Final = (
     | linux.CLONE_NEWIPC
 )
 _PR_SET_DUMPABLE: Final = 4
+_PARENT_OUTSIDE: Final = 0
+"""What ``getppid`` returns in process 1, whether its parent lives or not."""
 # The worker sends pairs (kind, content): any number of events, and then a result or an error.
 _EVENT, _RESULT, _ERROR = range(3)
 _IS_WORKER: Final = threading.Event()
@@ -69,7 +71,8 @@ def call_in_namespaces(work: Callable[[Notify], T], on_event: Notify = lambda _:
     """
     try:
         return _fork_and_wait(work, on_event)
-    except ThreadsInChild:  # gRPC counts a closed channel as open until it is freed.
+    except ThreadsInChild:
+        # Try once more: gRPC starts threads in each child until its closed channels are freed.
         gc.unfreeze()
         gc.collect()
     return _fork_and_wait(work, on_event)
@@ -80,29 +83,46 @@ def _fork_and_wait(work: Callable[[Notify], T], on_event: Notify) -> T:
     flush_output()
     with ours:
         with theirs:
-            child = _fork(partial(_unshare_main, os.getpid(), work, theirs), theirs)
-        last: tuple[int, Any] | None = None
+            child = _fork(partial(_keeper_main, os.getpid(), work, theirs), theirs)
+        answer: tuple[int, Any] | None = None
         try:
             with _forwarding_signals(ours) as forwarded, suppress(EOFError, ConnectionResetError):
-                while (message := ours.recv())[0] == _EVENT:
-                    on_event(message[1])
-                last = message
+                answer = _receive_answer(ours, on_event)
         finally:
-            if last is None:
+            if answer is None:
                 os.kill(child, signal.SIGKILL)
             code = os.waitstatus_to_exitcode(os.waitpid(child, 0)[1])
 
-    if last is not None:
-        kind, content = last
+    if answer is not None:
+        kind, content = answer
         if kind == _ERROR:
             raise content
         return cast("T", content)
 
-    # The worker died without an answer. ``_reap_until`` has turned its signal into an exit code.
-    status = linux.SIGNAL_EXIT_BASE - code if code > linux.SIGNAL_EXIT_BASE else code
-    if -status in forwarded:  # It was meant for this process, and would have ended it.
-        signal.raise_signal(-status)
+    # The worker died without an answer.
+    status = _as_status(code)
+    signum = -status
+    if signum in forwarded:  # It was meant for this process, and would have ended it.
+        signal.raise_signal(signum)
     raise EnvironmentFailure(f"the process that makes the run {describe_exit(status)}")
+
+
+def _receive_answer(worker: Connection, on_event: Notify) -> tuple[int, Any]:
+    while True:
+        kind, content = worker.recv()
+        if kind != _EVENT:
+            return kind, content
+        on_event(content)
+
+
+def _as_exit_code(status: int) -> int:
+    """Turn a status into a code with which a process can exit: -9, for SIGKILL, becomes 137."""
+    return status if status >= 0 else linux.SIGNAL_EXIT_BASE - status
+
+
+def _as_status(code: int) -> int:
+    """Undo ``_as_exit_code``."""
+    return linux.SIGNAL_EXIT_BASE - code if code > linux.SIGNAL_EXIT_BASE else code
 
 
 def is_isolated() -> bool:
@@ -153,14 +173,14 @@ def _fork(main: Callable[[], int], caller: Connection) -> int:
         os._exit(code)
 
 
-def _unshare_main(parent: int, work: Callable[[Notify], object], caller: Connection) -> int:
+def _keeper_main(parent: int, work: Callable[[Notify], object], caller: Connection) -> int:
     os.setsid()  # Or Ctrl-C would come twice: from the terminal, and from the caller.
     signal.set_wakeup_fd(-1)
     drop_connections(keep=caller.fileno())
     _enter_namespaces()
     die_with_parent(parent)
     pidfd = linux.pidfd_open(os.getpid())
-    return _reap_until(_fork(partial(_init_main, pidfd, work, caller), caller))
+    return _reap_until(_fork(partial(_process_1_main, pidfd, work, caller), caller))
 
 
 def drop_connections(*, keep: int) -> None:
@@ -193,11 +213,11 @@ def _enter_namespaces() -> None:
     linux.mount("none", "/", flags=linux.MS_REC_PRIVATE)
 
 
-def _init_main(parent_pidfd: int, work: Callable[[Notify], object], caller: Connection) -> int:
-    die_with_parent(0)  # A parent outside has this number here, whether it lives or not.
+def _process_1_main(parent_pidfd: int, work: Callable[[Notify], object], caller: Connection) -> int:
+    die_with_parent(_PARENT_OUTSIDE)
     ended = select.poll()
     ended.register(parent_pidfd, select.POLLIN)
-    if ended.poll(0):
+    if ended.poll(0):  # The parent has died before we asked to die with it.
         return 1
     linux.mount("proc", "/proc", "proc", linux.MS_NOSUID_NODEV_NOEXEC)
     return _reap_until(_fork(partial(_worker_main, work, caller), caller))
@@ -209,8 +229,7 @@ def _reap_until(child: int) -> int:
         pid, wait_status = os.wait()
         if pid == child:
             break
-    code = os.waitstatus_to_exitcode(wait_status)
-    return code if code >= 0 else linux.SIGNAL_EXIT_BASE - code
+    return _as_exit_code(os.waitstatus_to_exitcode(wait_status))
 
 
 def _worker_main(work: Callable[[Notify], object], caller: Connection) -> int:

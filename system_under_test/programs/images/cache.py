@@ -19,7 +19,7 @@ from functools import cache, partial
 from itertools import count
 from pathlib import Path
 from tempfile import TemporaryDirectory, TemporaryFile
-from typing import Any, Final
+from typing import Any, Final, NamedTuple
 
 import msgspec
 
@@ -46,6 +46,13 @@ class _ToolFailed(Exception):
     """skopeo or umoci has failed; the text is its last line."""
 
 
+class _Source(NamedTuple):
+    """What skopeo may call an image, and when its file was last changed, if we know its file."""
+
+    references: tuple[str, ...]
+    changed_ns: int | None = None
+
+
 def load_image(source: str, directory: Path = Path()) -> Image:
     """Return the image in an archive, in an OCI directory, or at one of skopeo's references.
 
@@ -61,7 +68,7 @@ def load_image(source: str, directory: Path = Path()) -> Image:
             f"images need {' and '.join(missing)}; try: apt install {' '.join(missing)}"
         )
     try:
-        reference, config = _inspect(*_references(source, directory))
+        reference, config = _inspect(_locate(source, directory))
         _require_native(source, config)
         folder = user_cache_dir().resolve() / "images" / hashlib.sha256(config).hexdigest()
         with wrap_os_errors(folder.parent):
@@ -77,15 +84,17 @@ def load_image(source: str, directory: Path = Path()) -> Image:
     return _read(folder, config)
 
 
-def _references(source: str, directory: Path) -> tuple[tuple[str, ...], int]:
-    """Return what skopeo may call ``source``, and when its file was last changed."""
+def _locate(source: str, directory: Path) -> _Source:
     if source.startswith(_REMOTE):
-        return (source,), 0
+        return _Source((source,))
     if source.startswith(_LOCAL):
         transport, _, location = source.partition(":")
-        return (f"{transport}:{os.path.join(directory, location)}",), 0  # noqa: PTH118  It has a tag.
+        location = os.path.join(directory, location)  # noqa: PTH118  It has a tag.
+        return _Source((f"{transport}:{location}",))
+
     path = (directory / Path(source).expanduser()).absolute()
-    file = path / "index.json" if os.path.isdir(path) else path  # noqa: PTH112  It never raises.
+    is_folder = os.path.isdir(path)  # noqa: PTH112  It never raises.
+    file = path / "index.json" if is_folder else path
     try:
         with file.open("rb") as opened:
             changed_ns, head = os.fstat(opened.fileno()).st_ctime_ns, opened.read(8)
@@ -99,18 +108,15 @@ def _references(source: str, directory: Path) -> tuple[tuple[str, ...], int]:
             raise BadInput(f"the image {path} is compressed; {tool} it, and name the result")
     if ":" in str(path):
         raise BadInput(f"cannot read the image {path}: skopeo allows no colon in a path; rename it")
-    transports = ("docker-archive", "oci-archive") if file == path else ("oci",)
-    return tuple(f"{transport}:{path}" for transport in transports), changed_ns
+    transports = ("oci",) if is_folder else ("docker-archive", "oci-archive")
+    return _Source(tuple(f"{transport}:{path}" for transport in transports), changed_ns)
 
 
 @cache  # A campaign loads its images for every run that it plans.
-def _inspect(references: tuple[str, ...], _changed_ns: int) -> tuple[str, bytes]:
-    """Return the first of ``references`` that works, and its configuration as JSON.
-
-    ``_changed_ns`` is only part of the cache's key, so that a changed file is inspected again.
-    """
+def _inspect(source: _Source) -> tuple[str, bytes]:
+    """Return the first reference that works, and its configuration as JSON."""
     errors = []
-    for reference in references:
+    for reference in source.references:
         try:
             return reference, _config_of(reference)
         except _ToolFailed as error:
@@ -154,24 +160,27 @@ def _unpack(reference: str, config: bytes, folder: Path, progress: Progress) -> 
             remove_tree(abandoned)
 
         with TemporaryDirectory(prefix=f"{folder.name}-", dir=folder.parent) as work:
-            layout, made = f"{work}/layout:image", Path(work, "image")
-            made.mkdir(0o700)  # Other users must not run its set-user-ID programs.
-            copy = (
-                "copy",
-                "--dest-compress-format=gzip",
-                "--dest-compress-level=1",
-                "--remove-signatures",
-            )
-            _run("skopeo", "--tmpdir", work, *copy, reference, f"oci:{layout}", on_line=on_line)
+            layout, staging = f"{work}/layout:image", Path(work, "image")
+            staging.mkdir(0o700)  # Other users must not run its set-user-ID programs.
+            _copy_to_layout(reference, layout, work, on_line)
             if _config_of(reference) != config:
                 raise _ToolFailed("it changed while it was read")
 
-            image, root = ("--rootless", "--image", layout), made / "root"
-            _run("umoci", "--log=info", "raw", "unpack", *image, root, on_line=on_line)
-            _run("umoci", "raw", "runtime-config", *image, "--rootfs", root, made / "runtime.json")
-            _make_folders_writable(root)
-            _add_mount_points(_read(made, config))
-            made.rename(folder)
+            _unpack_layout(layout, staging, on_line)
+            _add_mount_points(_read(staging, config))
+            staging.rename(folder)
+
+
+def _copy_to_layout(reference: str, layout: str, work: str, on_line: Callable[[str], None]) -> None:
+    options = ("--dest-compress-format=gzip", "--dest-compress-level=1", "--remove-signatures")
+    _run("skopeo", "--tmpdir", work, "copy", *options, reference, f"oci:{layout}", on_line=on_line)
+
+
+def _unpack_layout(layout: str, folder: Path, on_line: Callable[[str], None]) -> None:
+    options, root = ("--rootless", "--image", layout), folder / "root"
+    _run("umoci", "--log=info", "raw", "unpack", *options, root, on_line=on_line)
+    _run("umoci", "raw", "runtime-config", *options, "--rootfs", root, folder / "runtime.json")
+    _make_folders_writable(root)
 
 
 def _make_folders_writable(folder: Path) -> None:
@@ -196,6 +205,11 @@ def _read(folder: Path, config: bytes) -> Image:
     # umoci has looked up the user, and added the default variables.
     process = read_json(folder / "runtime.json", dict[str, Any])["process"]
     uid, gid = process["user"]["uid"], process["user"]["gid"]
+    if uid == 0:
+        # An entry point that starts as root usually switches to another user.  That would fail in
+        # our namespace, which has only one.
+        uid = gid = _NOBODY
+
     return Image(
         digest=f"sha256:{hashlib.sha256(config).hexdigest()}",
         root=str(folder / "root"),
@@ -204,9 +218,8 @@ def _read(folder: Path, config: bytes) -> Image:
         environment=dict(entry.split("=", 1) for entry in process["env"]),
         working_directory=process["cwd"],
         volumes=tuple(settings.get("Volumes") or ()),
-        # As root, entry points change to another user, but the namespace has only one.
-        uid=uid or _NOBODY,
-        gid=gid if uid else _NOBODY,
+        uid=uid,
+        gid=gid,
     )
 
 
@@ -222,7 +235,9 @@ def _run(*command: str | Path, on_line: Callable[[str], None] | None = None) -> 
             errors="replace",
             preexec_fn=partial(die_with_parent, os.getpid()),  # noqa: PLW1509  It takes no lock.
         ) as tool:
-            for line in tool.stdout or tool.stderr or ():
+            messages = tool.stdout if on_line else tool.stderr
+            assert messages is not None
+            for line in messages:
                 last_line = line.strip() or last_line
                 if on_line:
                     on_line(line)

@@ -5,8 +5,8 @@ user namespace keeps it from looking at other nodes' files through /proc.  It se
 
     /                           the image, read-only
     DIRECTORY                   the node's directory, under the same name
-    each VOLUME,                DIRECTORY/volumes/data, and so on
-      an empty WORKDIR
+    each VOLUME, say /data      DIRECTORY/volumes/data
+    WORKDIR, if it is empty     the same as a VOLUME
     /tmp, /run                  DIRECTORY/volumes/tmp/DIGEST, and so on: each image has its own
     the user's own volumes      read-only, unless they are in DIRECTORY or beside it
 
@@ -55,7 +55,7 @@ def require_sandbox() -> None:
 def host_command(
     command: Command, images: Mapping[str, Image], directory: Path, files: Collection[Path] = ()
 ) -> Command:
-    """Return the command that runs ``command``, after ``make_volumes``.
+    """Return the command of bubblewrap for ``command``; make its missing volumes and ``files``.
 
     Args:
         images: The images of the run, by name.
@@ -75,32 +75,41 @@ def host_command(
     if not argv:
         raise BadOption("--system", f"the image {command.image} names no program; give Command one")
 
-    # Map each path in the image to the option of bubblewrap that mounts something there.
-    parent = image.resolve(directory.parent)
-    mounts: dict[Path, tuple[object, ...]] = {
-        image.resolve(path): option for path, option in _FROM_HOST.items()
-    }
-    binds = make_volumes(command, images, directory)
-    binds |= {parent / path.name: path for path in (directory, *files)}
-    for target, source in binds.items():
-        # Writes elsewhere would escape disk faults, and outlast the run.
-        is_writable = source.resolve().is_relative_to(directory.parent.resolve())
-        mounts[target] = ("--bind" if is_writable else "--ro-bind", source)
-    # An empty file system holds the mount points of the node's directory and the files beside it.
-    mounts[parent] = ("--tmpfs",)
+    mounts = _plan_mounts(image, make_volumes(command, images, directory), directory, files)
     with wrap_os_errors(directory):
         for file in files:
             file.touch()
 
     with wrap_os_errors(Path(image.root)):
-        options = [*_show_image(image, TOP, mounts)]
+        options = [*_image_mount_options(image, TOP, mounts)]
     for target in sorted(mounts):
         options += (*mounts[target], target)
-    options += ("--remount-ro", TOP, "--remount-ro", parent, "--chdir", image.working_directory)
+    options += ("--remount-ro", TOP, "--remount-ro", image.resolve(directory.parent))
+    options += ("--chdir", image.working_directory)
     options += ("--uid", image.uid, "--gid", image.gid, "--cap-drop", "ALL", "--clearenv")
     for name, value in {**image.environment, **command.env}.items():
         options += ("--setenv", name, value)
     return Command([str(word) for word in (*_BWRAP, *options, "--", *argv)])
+
+
+def _plan_mounts(
+    image: Image, volumes: dict[Path, Path], directory: Path, files: Collection[Path]
+) -> dict[Path, tuple[object, ...]]:
+    """Map each path in the image to the option of bubblewrap that mounts something there."""
+    mounts: dict[Path, tuple[object, ...]] = {
+        image.resolve(path): option for path, option in _FROM_HOST.items()
+    }
+
+    parent_in_image = image.resolve(directory.parent)
+    binds = volumes | {parent_in_image / path.name: path for path in (directory, *files)}
+    for target, source in binds.items():
+        # Writes elsewhere would escape disk faults, and outlast the run.
+        is_writable = source.resolve().is_relative_to(directory.parent.resolve())
+        mounts[target] = ("--bind" if is_writable else "--ro-bind", source)
+
+    # An empty file system holds the mount points of the node's directory and the files beside it.
+    mounts[parent_in_image] = ("--tmpfs",)
+    return mounts
 
 
 def make_volumes(
@@ -116,6 +125,7 @@ def make_volumes(
 
     with wrap_os_errors(directory):
         directory.mkdir(exist_ok=True)
+        # They are sorted, so that an outer volume exists before one inside it.
         for target, source in sorted([*volumes.items(), (image.resolve(directory), directory)]):
             if target in implied:
                 _require_inside(source, directory)
@@ -123,14 +133,23 @@ def make_volumes(
                 if not source.is_relative_to(directory):
                     raise BadOption("--system", f"Command(volumes=...): {source} does not exist")
                 _copy(image.on_host(target), source)
-            # bubblewrap would make a mount point in a volume itself, but disk faults hit it, too.
-            if outer := next((parent for parent in target.parents if parent in volumes), None):
-                point = volumes[outer] / target.relative_to(outer)
-                _require_inside(point, volumes[outer])
-                (point if source.is_dir() else point.parent).mkdir(parents=True, exist_ok=True)
-                if not point.exists():
-                    point.touch()
+            _make_nested_mount_point(target, source, volumes)
     return volumes
+
+
+def _make_nested_mount_point(target: Path, source: Path, volumes: Mapping[Path, Path]) -> None:
+    """If ``target`` lies in another volume, make its mount point there.
+
+    bubblewrap would do so itself, but an injected disk fault could then make it fail.
+    """
+    outer = next((parent for parent in target.parents if parent in volumes), None)
+    if outer is None:
+        return
+    point = volumes[outer] / target.relative_to(outer)
+    _require_inside(point, volumes[outer])
+    (point if source.is_dir() else point.parent).mkdir(parents=True, exist_ok=True)
+    if not point.exists():
+        point.touch()
 
 
 def _implied_volumes(image: Image, directory: Path, named: Collection[Path]) -> dict[Path, Path]:
@@ -183,7 +202,7 @@ def _copy_file(original: Path | str, copy: Path | str) -> None:
         shutil.copy2(original, copy)
 
 
-def _show_image(image: Image, folder: Path, targets: Collection[Path]) -> Iterator[object]:
+def _image_mount_options(image: Image, folder: Path, targets: Collection[Path]) -> Iterator[object]:
     """Yield the options that mount the image's ``folder``, and leave room for ``targets``.
 
     No mount point can be made in a read-only mount, so a folder that lacks one is put together
@@ -197,6 +216,6 @@ def _show_image(image: Image, folder: Path, targets: Collection[Path]) -> Iterat
         if entry.is_symlink():
             yield from ("--symlink", entry.readlink(), path)
         elif any(target.is_relative_to(path) for target in missing):
-            yield from _show_image(image, path, targets)
+            yield from _image_mount_options(image, path, targets)
         else:
             yield from ("--ro-bind", entry, path)

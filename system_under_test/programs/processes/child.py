@@ -23,21 +23,23 @@ from hearsay.system_under_test.programs.processes.linux import SIGNAL_EXIT_BASE
 from hearsay.system_under_test.programs.processes.parent import LOG_PREFIX
 from hearsay.system_under_test.programs.processes.ports import listening_ports
 
+# How long a process may take, by default, to get ready and to end after SIGTERM; both are guesses.
 START_TIMEOUT_S: Final = 30.0
 STOP_TIMEOUT_S: Final = 5.0
 CPU_FAULTS: Final = (signal.SIGSEGV, signal.SIGBUS, signal.SIGILL, signal.SIGFPE)
-"""The processor stops a program with these. Unlike an exit or an abort, they are no decision."""
+"""The signals for a bad instruction or address.  With these, a program did not choose to end."""
 _PANIC: Final = re.compile(r"^(panic|fatal error): |^thread '.*panicked at ")  # Go and Rust.
 _LOG_LINES: Final = 10
 _TRACE_LINES_MAX: Final = 5_000
+"""This many of a log's last lines are searched for a stack trace; a guess."""
 
 
 @dataclass(frozen=True, slots=True)
 class UnexpectedExit:
     """A process that ended although nobody asked it to.
 
-    ``status`` is its exit code, or the negative number of the signal that killed it. If it was
-    rejected, ``kill_reason`` says what it had done.
+    ``status`` is its exit code, or the negative number of the signal that killed it. If
+    ``ChildProcess.reject`` killed it, ``kill_reason`` says why.
     """
 
     name: str
@@ -121,15 +123,16 @@ class ChildProcess:
         self._wait_until_ready = wait_until_ready
         self.start_timeout_s = START_TIMEOUT_S
         self._process: asyncio.subprocess.Process | None = None
-        self._pid = 0
+        self._signal_pid = 0
+        """The process that gets our signals: the one that we started, or its named child."""
         self._has_reported = asyncio.Event()
-        """Set at the first line of the process.  Until then, it must not be stopped: it could not
-        notice our end, and would stay for ever."""
+        """Set at the first line of the process.  Before that it must get no SIGSTOP: it has not yet
+        asked to die with us, and would stay frozen for ever if we died."""
         self._exit_watcher: asyncio.Task[None] | None = None
         self._is_ready = False
         self._expects_exit = False
         self._kill_reason = ""
-        self._has_paused = False
+        self._was_paused_during_wait = False
         """True if the process was paused during the present wait for its next line."""
         self._stopped: tuple[tree.TreeProcess, ...] = ()
         """The paused processes: this one and its descendants."""
@@ -151,7 +154,7 @@ class ChildProcess:
         """
         if not self.running:
             raise ProcessFailed(f"{self.name} is not running")
-        return self._pid
+        return self._signal_pid
 
     async def start(self, *extra_arguments: str, pass_fds: Sequence[int] = ()) -> dict[str, Any]:
         """Start the process; wait for the JSON line that says it is ready, and return its fields.
@@ -180,7 +183,7 @@ class ChildProcess:
                 env={"GRPC_VERBOSITY": "ERROR", **os.environ},
             )
 
-        self._process, self._pid = process, process.pid
+        self._process, self._signal_pid = process, process.pid
         self._has_reported.clear()
         self._kill_reason = ""
         self._stopped = ()
@@ -190,7 +193,7 @@ class ChildProcess:
         try:
             self._on_start()
             while "ready" not in (message := await self._next_line(process)):
-                self._pid = message["pid"]
+                self._signal_pid = message["pid"]
         except BaseException:  # Also if cancelled.
             await self.kill()
             raise
@@ -241,11 +244,10 @@ class ChildProcess:
         """
         self._expects_exit = True
         if self.running and self._has_reported.is_set():
-            tree.stop_root(self._pid)
-            await asyncio.to_thread(tree.kill, self._pid)
-        # It has printed nothing yet, so it must not be stopped first; see ``_has_reported``.
-        elif self.running:
-            await asyncio.to_thread(tree.kill_all, tree.list_tree(self._pid))
+            tree.stop_root(self._signal_pid)
+            await asyncio.to_thread(tree.kill, self._signal_pid)
+        elif self.running:  # It must get no SIGSTOP yet; see ``_has_reported``.
+            await asyncio.to_thread(tree.kill_all, tree.list_tree(self._signal_pid))
         await self.wait()
 
     async def terminate(self, timeout_s: float = STOP_TIMEOUT_S) -> int | None:
@@ -256,7 +258,7 @@ class ChildProcess:
         """
         if self._process is None or not self.running:
             return None
-        processes = await asyncio.to_thread(tree.list_tree, self._pid)
+        processes = await asyncio.to_thread(tree.list_tree, self._signal_pid)
         self._expects_exit = True
         tree.send_signal(tree.behind_wrappers(processes), signal.SIGTERM)
         tree.send_signal(processes, signal.SIGCONT)
@@ -277,7 +279,7 @@ class ChildProcess:
         if self.running:
             await wait_first(self._has_reported.wait(), self.wait())
         pid = self.pid
-        self._has_paused = True
+        self._was_paused_during_wait = True
         try:
             tree.stop_root(pid)
             self._stopped = await asyncio.to_thread(tree.stop, pid)
@@ -300,19 +302,7 @@ class ChildProcess:
 
     async def _next_line(self, process: asyncio.subprocess.Process) -> dict[str, Any]:
         """Return the next JSON line of the process; raise ``ProcessFailed`` if none comes."""
-        line = None
-        while line is None:
-            self._has_paused = self.paused
-            try:
-                async with asyncio.timeout(self.start_timeout_s):
-                    line = await self._read_line(process)
-            except TimeoutError as error:
-                if not self._has_paused:  # Otherwise it has not had its time.
-                    problem = f"{self.name} was not ready within {self.start_timeout_s:g} s"
-                    failure = NotReady(problem, self.last_log_lines())
-                    failure.ports = frozenset(listening_ports(process.pid))
-                    raise failure from error
-
+        line = await self._read_line_in_time(process)
         if not line:  # The process has closed its stdout.
             status = await process.wait()
             if self._kill_reason:
@@ -322,9 +312,23 @@ class ChildProcess:
         self._has_reported.set()
         return message
 
+    async def _read_line_in_time(self, process: asyncio.subprocess.Process) -> bytes:
+        """Raise ``NotReady`` at the time limit; but after a pause, the whole time begins again."""
+        while True:
+            self._was_paused_during_wait = self.paused
+            try:
+                async with asyncio.timeout(self.start_timeout_s):
+                    return await self._read_line(process)
+            except TimeoutError as error:
+                if not self._was_paused_during_wait:
+                    problem = f"{self.name} was not ready within {self.start_timeout_s:g} s"
+                    failure = NotReady(problem, self.last_log_lines())
+                    failure.ports = frozenset(listening_ports(process.pid))
+                    raise failure from error
+
     async def _read_line(self, process: asyncio.subprocess.Process) -> bytes:
         assert process.stdout is not None
-        has_named_child = self._pid != process.pid
+        has_named_child = self._signal_pid != process.pid
         if self._wait_until_ready is None or not has_named_child:
             return await process.stdout.readline()
         line = await wait_first(process.stdout.readline(), self._wait_until_ready())
@@ -349,12 +353,17 @@ class ChildProcess:
         logged = self._log.read_bytes()[self._log_start_offset :]
         lines = decode_log(logged).splitlines()[-_TRACE_LINES_MAX:]
         older, last = lines[:-_LOG_LINES], lines[-_LOG_LINES:]
+
         # A long stack trace must not push out the lines that say what went wrong, and where.
+        kept = []
         fatal = fatal_line(lines)
+        if fatal and fatal not in "\n".join(last):
+            kept.append(fatal)
         frame = crash_frame(lines)
-        kept = [] if fatal in "\n".join(last) else [fatal]
-        if frame is not None and frame.line in older and crash_frame([*kept, *last]) != frame:
-            kept.append(frame.line)
+        if frame is not None and frame.line in older:
+            is_shown = crash_frame([*kept, *last]) == frame
+            if not is_shown:
+                kept.append(frame.line)
         return (*kept, *last)
 
 

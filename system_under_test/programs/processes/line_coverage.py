@@ -25,7 +25,7 @@ Line: TypeAlias = tuple[str, int]
 _FOLDER_VARIABLE: Final = "HEARSAY_LINE_COVERAGE"
 _FILES: Final = "files.json"
 _SAVE_INTERVAL_S: Final = 0.25
-"""A child that is killed loses the lines that it first executed in its last interval."""
+"""A child that is killed loses the lines that it first executed in its last interval; a guess."""
 
 
 @contextmanager
@@ -40,8 +40,7 @@ def measuring(
     if not paths:
         yield
         return
-    # With ``only_children``, ``own_lines`` is the type ``list``, whose call returns no lines.
-    tracing = nullcontext(list[Line]) if only_children else _tracing(paths)
+    tracing = nullcontext(_no_lines) if only_children else _tracing(paths)
     with TemporaryDirectory(ignore_cleanup_errors=True) as folder, tracing as own_lines:
         Path(folder, _FILES).write_bytes(json.dumps(paths).encode())
         os.environ[_FOLDER_VARIABLE] = folder
@@ -54,9 +53,14 @@ def measuring(
             executed.update(map(tuple, json.loads(saved.read_bytes())))
 
 
+def _no_lines() -> list[Line]:
+    return []
+
+
 def measured_command(module: str) -> tuple[str, ...]:
     """Return ``module_command(module)``; within ``measuring``, its lines are measured, too."""
     if folder := os.environ.get(_FOLDER_VARIABLE):
+        # This very module then runs ``module``; see ``_run_measured``.
         return *module_command(__name__), folder, module
     return module_command(module)
 
@@ -107,4 +111,6 @@ def _run_measured(folder: Path, module: str) -> None:
 
 
 if __name__ == "__main__":
-    _run_measured(Path(sys.argv.pop(1)), sys.argv.pop(1))
+    _folder, _module = sys.argv[1:3]
+    del sys.argv[1:3]  # The other arguments are the module's.
+    _run_measured(Path(_folder), _module)

@@ -41,7 +41,7 @@ class GuardedProcess:
             raise OSError(code, os.strerror(code), argv[0])
         stdin, stdout, stderr = streams
         with ExitStack() as cleanup:
-            self._program = subprocess.Popen(  # noqa: S603  The command is the user's own.
+            self._guard = subprocess.Popen(  # noqa: S603  The command is the user's own.
                 guarded(argv),
                 env=env,
                 cwd=cwd,
@@ -50,11 +50,13 @@ class GuardedProcess:
                 stderr=stderr,
                 start_new_session=True,
             )
+
+            # These run from last to first, when ``_serve`` ends.  The guard is reaped late, because
+            # until then no other process can get its ID, and with it our signals.
             cleanup.callback(on_end)
-            # Until it is reaped, no other process can get its ID and our signals.
-            cleanup.callback(self._program.wait)
-            cleanup.callback(self._program.kill)
-            self._pidfd = pidfd_open(self._program.pid)
+            cleanup.callback(self._guard.wait)
+            cleanup.callback(self._guard.kill)
+            self._pidfd = pidfd_open(self._guard.pid)
             cleanup.callback(os.close, self._pidfd)
             cleanup.callback(self._kill_tree)
             self._cleanup = cleanup.pop_all()
@@ -73,12 +75,12 @@ class GuardedProcess:
     async def wait(self) -> int:
         """Wait until the program is gone; return its exit status, negative for a signal."""
         await asyncio.shield(self._task)
-        return self._program.returncode
+        return self._guard.returncode
 
     def _kill_tree(self) -> None:
         # A guard that has ended has left nothing behind, and a scan of all processes is slow.
-        if os.waitid(os.P_PID, self._program.pid, os.WEXITED | os.WNOHANG | os.WNOWAIT) is None:
-            tree.kill(self._program.pid)
+        if os.waitid(os.P_PID, self._guard.pid, os.WEXITED | os.WNOHANG | os.WNOWAIT) is None:
+            tree.kill(self._guard.pid)
 
     async def _serve(self) -> None:
         loop = asyncio.get_running_loop()
@@ -115,14 +117,17 @@ class PipedProcess(GuardedProcess):
         self.stdout: Final = asyncio.StreamReader(line_bytes_max)
 
     def write(self, data: bytes) -> None:
-        """Send ``data`` without blocking.  Something must have been read from ``stdout`` before."""
+        """Send ``data`` without blocking.
+
+        The pipes are connected in the background, so read something from ``stdout`` first.
+        """
         self._stdin.write(data)
 
     async def _open_pipes(self, pipes: ExitStack) -> None:
         loop = asyncio.get_running_loop()
-        self._stdin, _ = await loop.connect_write_pipe(asyncio.Protocol, self._program.stdin)
+        self._stdin, _ = await loop.connect_write_pipe(asyncio.Protocol, self._guard.stdin)
         pipes.callback(self._stdin.close)
         stdout, _ = await loop.connect_read_pipe(
-            lambda: asyncio.StreamReaderProtocol(self.stdout), self._program.stdout
+            lambda: asyncio.StreamReaderProtocol(self.stdout), self._guard.stdout
         )
         pipes.callback(stdout.close)

@@ -81,7 +81,7 @@ def test_a_condition_disturbs_its_calls_and_no_others(
             disk.impose(condition)
         outcomes = {line: program.do(line) for line in SPARED + SYNCS + NEEDS_ROOM + NEEDS_NONE}
         assert {line: error for line, error in outcomes.items() if error != "ok"} == failing
-        assert (disk.excuse_renewed_ns is not None) == bool(failing)
+        assert (disk.last_error_ns is not None) == bool(failing)
         did = disk.lift(condition or Full())
         assert message in did.description
         assert did.effect is (None if condition is None else True)

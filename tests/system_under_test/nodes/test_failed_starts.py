@@ -56,7 +56,7 @@ class NeedsSetup(Pair):
 async def test_the_run_begins_once_the_node_stays_up(tmp_path: Path, kind: type[Pair]) -> None:
     async with LiveSystem(kind(), 2, tmp_path, random.Random(1)) as system:
         assert system.nodes.is_serving("n1")
-        assert not system.nodes.restarting()
+        assert not system.nodes.on_probation()
 
 
 async def test_a_restart_after_a_kill_may_fail_by_design_too(tmp_path: Path) -> None:
