@@ -3,11 +3,13 @@
 from __future__ import annotations
 
 import json
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from dataclasses import replace
 from pathlib import Path
+from typing import Any
 
 import pytest
+from msgspec import structs
 
 from hearsay.analysis.coverage_warnings import coverage_warnings
 from hearsay.base.units import SECOND, Nanos
@@ -17,10 +19,13 @@ from hearsay.histories.cluster.event import (
     Event,
     FaultBegan,
     FaultEnded,
+    Interference,
+    InterferenceKind,
     Invoked,
     JournalHeader,
     Note,
 )
+from hearsay.histories.history import History
 from hearsay.histories.journal.journal import JournalWriter, read_journal
 from hearsay.histories.journal.pairing import history_of, pair_events
 from hearsay.histories.op import ProcessId
@@ -30,6 +35,8 @@ from hearsay.store.provenance import new_record
 from hearsay.store.run_warnings import WarningKind
 from hearsay.store.store import RunDirectory, RunStore
 from tests.commands import hearsay_here
+from tests.hearsay.analysis.diagnosis.scenes import at, calls
+from tests.hearsay.store.test_store import record
 
 
 def stored(
@@ -97,9 +104,9 @@ def test_dequeues_that_fail_at_an_empty_queue_get_a_hint(
         events.append(Invoked(time=time, op=op, process=process, call=Dequeue("q")))
         events.append(Completed(time=time, op=op, process=process, outcome=outcome, node="n0"))
     events.append(Note(time=Nanos(2), text="", topic="main-phase"))
-    record = new_record(RunOptions(seed=1, system="x.py"), "hearsay run", (), 0)
+    of_run = new_record(RunOptions(seed=1, system="x.py"), "hearsay run", (), 0)
     history = replace(pair_events(events), last_reads_from=Nanos(1))
-    kinds = [warning.kind for warning in coverage_warnings(record, events, history)]
+    kinds = [warning.kind for warning in coverage_warnings(of_run, events, history)]
     assert (WarningKind.FAILED_DEQUEUES in kinds) == is_warned
 
 
@@ -107,8 +114,8 @@ def test_dequeues_that_fail_at_an_empty_queue_get_a_hint(
 def test_a_final_call_that_is_never_answered_is_reported(key: str, *, is_warned: bool) -> None:
     history = parse_history(f"0: read {key}: failed [3, 4]\n1: read a -> 1 [5, 6]")
     events = [Note(time=Nanos(time), text="", topic="main-phase") for time in (0, 1)]
-    record = new_record(RunOptions(seed=1, system="x.py"), "hearsay run", (), 0)
-    warnings = coverage_warnings(record, events, replace(history, last_reads_from=Nanos(2)))
+    of_run = new_record(RunOptions(seed=1, system="x.py"), "hearsay run", (), 0)
+    warnings = coverage_warnings(of_run, events, replace(history, last_reads_from=Nanos(2)))
     assert (
         any(warning.kind is WarningKind.UNANSWERED_FINAL_CALLS for warning in warnings) == is_warned
     )
@@ -168,3 +175,127 @@ def test_a_single_node_is_not_expected_to_answer_during_faults(tmp_path: Path) -
 def test_faults_that_never_began_are_named_and_the_others_counted(tmp_path: Path) -> None:
     first, *_, last = warnings_of(stored(tmp_path, skipped=7))
     assert (first, last) == ("fault 1 (pause n0) left out: why", "2 more faults never began")
+
+
+def texts_of(
+    kind: WarningKind, history: History, events: Sequence[Event] = (), **changes: Any
+) -> list[str]:
+    """Return the warnings of one kind about a run of three nodes whose main phase takes 10 s."""
+    marks = [Note(time=Nanos(second * SECOND), text="", topic="main-phase") for second in (0, 10)]
+    options = structs.replace(RunOptions(seed=1, nodes=3, concurrency=3, rate_hz=1), **changes)
+    journal = [marks[0], *events, marks[1]]
+    found = coverage_warnings(structs.replace(record(), options=options), journal, history)
+    return [warning.text for warning in found if warning.kind is kind]
+
+
+@pytest.mark.parametrize(
+    ("text", "tried"),
+    [
+        ("write x 1 @1, write x 1: failed @3, write x 1: failed @3.75", "2 calls"),
+        ("write x 1 @3.651", "1 call"),  # The fault may have been over by the time of the answer.
+        ("write x 1: failed @3, write x 1 @3.65", ""),
+        ("write x 1: failed @2.999, write x 1: failed @3.751", ""),
+    ],
+)
+def test_only_calls_well_within_a_fault_show_whether_the_system_served_during_it(
+    text: str, tried: str
+) -> None:
+    warning = (
+        f"no call succeeded while a fault was active ({tried} tried), so only the recovery from"
+        " the faults was tested"
+    )
+    assert texts_of(WarningKind.UNAVAILABLE, calls(text, at(3, "kill"))) == [warning] * bool(tried)
+
+
+@pytest.mark.parametrize(("nodes", "is_warned"), [(("n1",), True), (("n0", "n1"), False)])
+def test_no_answer_is_expected_while_the_only_node_of_a_role_is_down(
+    nodes: tuple[str, ...], *, is_warned: bool
+) -> None:
+    history = calls("write x 1: failed @3", at(3, "kill", nodes=nodes))
+    assert bool(texts_of(WarningKind.UNAVAILABLE, history, role_sizes=(1, 2))) == is_warned
+
+
+EARLY = (
+    "the first fault began after only 3 calls, so Hearsay could not learn how many nodes normally"
+    " serve calls, and cannot check that they all recover"
+)
+
+
+@pytest.mark.parametrize(
+    ("count", "changes", "warnings"),
+    [
+        (3, {"nodes": 2}, [EARLY]),
+        (3, {"nodes": 2, "schedule": "faults.toml"}, [f"{EARLY}; start the fault later"]),
+        (4, {"nodes": 2}, []),
+        (1, {"nodes": 1}, []),
+    ],
+)
+def test_the_first_fault_must_wait_for_two_calls_per_node(
+    count: int, changes: dict[str, Any], warnings: list[str]
+) -> None:
+    history = calls("write x 1 @1, " * count + "write x 1 @5", at(3, "kill"))
+    assert texts_of(WarningKind.EARLY_FAULT, history, **changes) == warnings
+
+
+@pytest.mark.parametrize(
+    ("count", "rate_hz", "is_missed"),
+    [(39, 10, True), (40, 10, False), (799, 100, True), (800, 100, False)],
+)
+def test_a_rate_is_missed_by_a_fifth_and_by_more_than_chance(
+    count: int, rate_hz: int, *, is_missed: bool
+) -> None:
+    history = History(calls("write x 1 @1").ops * count)
+    assert bool(texts_of(WarningKind.MISSED_RATE, history, rate_hz=rate_hz)) == is_missed
+
+
+@pytest.mark.parametrize(
+    ("unknown", "count", "second", "is_warned"),
+    [(5, 100, 10, True), (5, 101, 1, False), (4, 4, 1, False), (5, 5, 10.001, False)],
+)
+def test_unknown_outcomes_in_the_main_phase_count_from_five_calls_and_five_per_cent(
+    unknown: int, count: int, second: float, *, is_warned: bool
+) -> None:
+    text = f"write x 1: unknown @{second}, " * unknown + "write x 1 @1, " * (count - unknown)
+    assert bool(texts_of(WarningKind.UNKNOWN_OUTCOMES, calls(text))) == is_warned
+
+
+def test_a_lack_of_cpu_is_mentioned_only_instead_of_a_missed_pace() -> None:
+    history, starved = History(()), [Note(time=Nanos(1), text="no CPU", topic="starved")]
+    assert texts_of(WarningKind.STARVED, history, starved) == []
+    assert texts_of(WarningKind.MISSED_RATE, history, starved, rate_hz=100) == []
+    assert texts_of(WarningKind.STARVED, history, starved, rate_hz=100) == [
+        "calls were slow or got no answer while no fault was active: no CPU"
+    ]
+
+
+def test_of_all_interferences_only_pauses_and_overloads_are_mentioned() -> None:
+    now = Nanos(1)
+    events = [
+        Interference(time=now, kind=kind, since=now, until=now, description=kind.value)
+        for kind in InterferenceKind
+    ]
+    assert texts_of(WarningKind.INTERFERENCE, History(()), events) == ["pause", "overload"]
+
+
+@pytest.mark.parametrize(
+    ("changes", "is_warned"),
+    [
+        ({"concurrency": 2}, True),
+        ({"concurrency": 3}, False),
+        ({"concurrency": 2, "workload_options": {"clients": "leader"}}, False),
+    ],
+)
+def test_more_clients_are_advised_only_if_they_would_reach_the_silent_nodes(
+    changes: dict[str, Any], *, is_warned: bool
+) -> None:
+    warning = "n1, n2 answered nothing, because no client was assigned to them; raise --concurrency"
+    found = texts_of(WarningKind.SILENT_NODE, calls("write x 1 @1"), **changes)
+    assert found == [warning] * is_warned
+
+
+@pytest.mark.parametrize(("other", "is_warned"), [("read b -> 1", True), ("read b: failed", False)])
+def test_if_no_final_call_is_answered_that_is_left_to_the_verdict(
+    other: str, *, is_warned: bool
+) -> None:
+    history = replace(calls(f"read a: failed @11, {other} @12"), last_reads_from=Nanos(11 * SECOND))
+    assert bool(texts_of(WarningKind.UNANSWERED_FINAL_CALLS, history)) == is_warned

@@ -13,13 +13,20 @@ import hearsay
 from hearsay import BadInput, History, Metric, Workload
 from hearsay.analysis.metrics import metrics_of
 from hearsay.base.units import Nanos
-from hearsay.checker.metrics.metrics import MetricLimit, check_limits
+from hearsay.checker.metrics.metrics import (
+    ALL_MSGS_PER_OP,
+    AVAILABILITY,
+    MSGS_PER_OP,
+    MetricLimit,
+    check_limits,
+)
 from hearsay.checker.verdicts.verdict import Invalid
 from hearsay.histories.calls.call import Indeterminate, Ok, Read, Write
 from hearsay.histories.cluster.event import Completed, Invoked, JournalHeader
 from hearsay.histories.journal.journal import JournalWriter
-from hearsay.histories.journal.messages import MessageWriter
+from hearsay.histories.journal.messages import MessageCounts, MessageWriter
 from hearsay.histories.op import ProcessId
+from hearsay.histories.text.notation_parser import parse_history
 from hearsay.options.options import RunOptions
 from hearsay.report.text import metric_lines
 from hearsay.store.provenance import new_record
@@ -200,3 +207,25 @@ def test_lines_fit_80_columns_and_split_no_metric() -> None:
     lines = metric_lines(metrics)
     assert max(map(len, lines)) <= 80
     assert all(any(str(metric) in line for line in lines) for metric in metrics.values())
+
+
+@pytest.mark.parametrize(
+    ("limited", "counts", "values"),
+    [
+        ([MSGS_PER_OP], None, {}),
+        ([MSGS_PER_OP, AVAILABILITY], None, {AVAILABILITY: 0.5}),
+        (
+            [],
+            MessageCounts(between_servers=6, in_all=10),
+            {MSGS_PER_OP: 3, ALL_MSGS_PER_OP: 5, AVAILABILITY: 0.5},
+        ),
+    ],
+)
+def test_availability_is_measured_if_it_is_limited_or_messages_were_counted(
+    limited: list[str], counts: MessageCounts | None, values: dict[str, float]
+) -> None:
+    history = parse_history("0: write x 1 [1, 2]\n0: write x 2: failed [3, 4]")
+    limits = [MetricLimit(option=name, metric=name, bound=1) for name in limited]
+    metrics = metrics_of(history, None, limits, counts)
+    assert {name: metric.value for name, metric in metrics.items()} == values
+    assert metrics_of(History(()), None, limits, counts) == {}

@@ -18,13 +18,22 @@ from hearsay.base.units import MS, SECOND, Nanos
 from hearsay.checker.by_workload.sets import SetChecker
 from hearsay.checker.interface.base import Budget
 from hearsay.checker.linearizability.check import LinearizabilityChecker, check
-from hearsay.checker.losses.missed_writes import lost_addition
+from hearsay.checker.losses.missed_writes import LostAddition, lost_addition
 from hearsay.checker.models.register import CasRegister
 from hearsay.checker.transactions.checker import TransactionChecker
-from hearsay.checker.verdicts.verdict import Anomaly, Invalid, Verdict, with_loss
+from hearsay.checker.verdicts.severity import Severity
+from hearsay.checker.verdicts.verdict import (
+    Anomaly,
+    AnomalySpan,
+    Dependency,
+    Invalid,
+    Verdict,
+    with_loss,
+)
 from hearsay.histories.history import FaultWindow, History
 from hearsay.histories.journal.messages import RecordedMessage
 from hearsay.histories.text.notation_parser import parse_history
+from tests.hearsay.analysis.diagnosis.scenes import at, calls
 
 STALE = parse_history(
     "0 at n0: write x 1 [1.0 s, 1.1 s]\n0 at n0: write x 2 [2.0 s, 2.1 s]\n"
@@ -206,3 +215,153 @@ def test_data_from_before_the_run_is_not_counted_as_lost_writes() -> None:
     verdict = add_diagnoses(counted, partial(diagnose_by_faults, history))
     assert isinstance(verdict, Invalid)
     assert (verdict.loss, verdict.anomalies[0].diagnosis) == ("", "")
+
+
+def sent(
+    departed_s: int, arrived_s: int | None, source: str = "n1", body: str = "[37]"
+) -> RecordedMessage:
+    arrived = None if arrived_s is None else arrived_s * SECOND
+    return RecordedMessage(departed_s * SECOND, arrived, source, "n0", "", body)
+
+
+BY_FAULTS = Diagnosis(candidates=("kill of n1",))
+RECEIVED = "before that read, n0 had received a message with 37 (from n1 at"
+
+
+@pytest.mark.parametrize(
+    ("messages", "expected"),
+    [
+        (
+            [sent(1, 2)],
+            Diagnosis(f"{RECEIVED} 2.000 s). It was stopped in between (kill at 3.000 s)", ("n0",)),
+        ),
+        ([sent(6, 7), sent(4, 5)], Diagnosis(f"{RECEIVED} 5.000 s)", ("n0",))),
+        ([sent(8, 9)], BY_FAULTS),
+        (
+            [sent(2, 2, "c1"), sent(3, None, body="[1, 2…")],
+            BY_FAULTS._replace(
+                description="no message with 37 was sent to n0 before that read", nodes=("n0",)
+            ),
+        ),
+        (
+            [sent(9, None), sent(1, None, "n2"), sent(5, None)],
+            Diagnosis(
+                "37 was sent to n0 3 times (first by n2 at 1.000 s and last by n1 at 9.000 s),"
+                " dropped each time, and never sent again before that read. When it was last sent,"
+                " n0 was paused (pause, 8.000 s to 9.000 s)",
+                ("n2", "n1", "n0"),
+            ),
+        ),
+    ],
+    ids=["stopped since", "first arrival", "during the read", "by a client", "dropped"],
+)
+def test_messages_between_the_addition_and_the_read_tell_who_lost_an_element(
+    messages: list[RecordedMessage], expected: Diagnosis
+) -> None:
+    history = calls("n1: add s 37 @1, read s -> [] @9", at(3, "kill"), at(8, "pause"))
+    lost = LostAddition(37, *history.ops)
+    assert diagnose_by_messages(history, lost, messages, BY_FAULTS) == expected
+
+
+@pytest.mark.parametrize(
+    ("faults", "steps", "nodes", "has_state"),
+    [
+        ((), 0, ("n0", "n1"), True),
+        ((at(3, "kill n2"),), 0, ("n1",), True),
+        ((at(3, "kill n2"),), 2, (), True),
+        ((at(3, "kill n2"),), 3, (), False),
+    ],
+    ids=["no fault", "candidates", "short cycle", "long cycle"],
+)
+def test_the_node_of_the_last_answer_is_blamed_unless_that_is_one_of_a_cycle(
+    faults: tuple[FaultWindow, ...], steps: int, nodes: tuple[str, ...], *, has_state: bool
+) -> None:
+    cycle = (Dependency(earlier=0, later=1, kind="ww", key="x", why=""),) * steps
+    history = calls("write x 2 @1, n1: read x -> 1 @5", *faults)
+    anomaly = Anomaly("wrong", "", evidence=(0, 1), cycle=cycle)
+    found = diagnose_by_faults(history, anomaly, lambda op: f"{op.node} was behind")
+    assert (found.nodes, found.description.lower().endswith("n1 was behind")) == (nodes, has_state)
+
+
+OWN = Anomaly("wrong", "", evidence=(0,), at=9, nodes=("n0",), rule="own", hint="own")
+STALL = Anomaly("stall", "", at=9, nodes=("n0",), span=AnomalySpan(5, 5, 9))
+
+
+@pytest.mark.parametrize(
+    ("anomaly", "diagnosis", "expected"),
+    [
+        (OWN, Diagnosis(), OWN),
+        (
+            OWN,
+            Diagnosis(nodes=("n1",), rule="new", hint="new"),
+            replace(OWN, rule="new", hint="new"),
+        ),
+        (STALL, Diagnosis(nodes=("n1",)), replace(STALL, nodes=("n1",))),
+        (STALL, Diagnosis(at=6), replace(STALL, at=6, until=9)),
+        (STALL, Diagnosis(at=5), replace(STALL, at=5, until=9, span=None)),
+    ],
+    ids=["nothing", "cites operations", "cites none", "cause in the span", "cause before it"],
+)
+def test_a_diagnosis_replaces_only_what_it_knows_better(
+    anomaly: Anomaly, diagnosis: Diagnosis, expected: Anomaly
+) -> None:
+    assert add_diagnoses(Invalid((anomaly,)), lambda _: diagnosis, [anomaly]) == Invalid(
+        (expected,)
+    )
+
+
+GARBAGE = Anomaly("garbage-read", "", evidence=(0,))
+
+
+@pytest.mark.parametrize(
+    ("other", "loss"),
+    [
+        (OWN, "3 lost"),
+        (replace(OWN, severity=Severity.LOSS), ""),
+        (replace(GARBAGE, hint="old data"), ""),
+    ],
+)
+def test_garbage_voids_the_count_of_losses_only_if_it_may_explain_them(
+    other: Anomaly, loss: str
+) -> None:
+    verdict = Invalid((GARBAGE, other), loss="3 lost")
+    assert add_diagnoses(verdict, lambda _: Diagnosis()) == replace(verdict, loss=loss)
+
+
+@pytest.mark.parametrize(
+    ("anomaly", "fault_s", "has_hint"),
+    [
+        (GARBAGE, 1.601, True),
+        (GARBAGE, 1.6, False),
+        (replace(GARBAGE, at=SECOND, until=5 * SECOND), 3, False),
+        (replace(GARBAGE, span=AnomalySpan(5 * SECOND, 0, 0)), 3, False),
+        (replace(GARBAGE, kind="wrong"), 3, False),
+    ],
+)
+def test_old_data_is_suspected_only_of_garbage_that_showed_well_before_any_fault(
+    anomaly: Anomaly, fault_s: float, *, has_hint: bool
+) -> None:
+    found = diagnose_by_faults(calls("read x -> 41 @1", at(fault_s, "kill")), anomaly)
+    assert bool(found.hint) == has_hint
+
+
+@pytest.mark.parametrize(
+    ("last", "symptom", "has_hint"),
+    [
+        ("read x -> nil", "stale-read", True),
+        ("read x -> nil", "", False),
+        ("read x -> 1", "stale-read", False),
+        ("txn { read x } -> nil", "stale-read", False),
+    ],
+)
+def test_wrong_keys_are_suspected_after_twenty_plain_reads_that_all_found_nothing(
+    last: str, symptom: str, *, has_hint: bool
+) -> None:
+    history = calls("read x -> nil @1, " * 19 + f"{last} @2")
+    found = diagnose_by_faults(history, Anomaly("wrong", "", symptom=symptom, evidence=(0,)))
+    assert bool(found.hint) == has_hint
+
+
+def test_two_different_zeros_are_no_habit_of_the_client() -> None:
+    found = diagnose_by_faults(calls("read x -> 0 @1, read y -> -1 @2"), GARBAGE)
+    assert found.hint.startswith("the data may be left from an earlier run")

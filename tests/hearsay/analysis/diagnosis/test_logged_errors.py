@@ -75,3 +75,21 @@ def test_an_error_is_mentioned_once_unless_the_run_is_valid_or_quotes_it(tmp_pat
     death = Anomaly("unexpected death", "", details=tuple(PYTHON.splitlines()))
     assert not list(stack_trace_warnings(run, Invalid((death,))))
     assert not list(stack_trace_warnings(run, Valid(Observations(used=1, what="reads"))))
+
+
+@pytest.mark.parametrize(
+    ("count", "rest"), [(3, []), (4, ["the nodes' logs have stack traces of 1 more error"])]
+)
+def test_three_errors_are_quoted_and_the_others_counted(
+    tmp_path: Path, count: int, rest: list[str]
+) -> None:
+    run = RunDirectory(tmp_path)
+    (run.nodes / "n0").mkdir(parents=True)
+    traces = (NODE.replace("Type", name) for name in ("Type", "Range", "Eval", "Syntax")[:count])
+    (run.nodes / "n0" / "server.log").write_text("\n".join(traces))
+    first, _, _, *others = stack_trace_warnings(run, Inconclusive("no answers"))
+    assert others == rest
+    assert first == (
+        "n0 logged a stack trace: TypeError: x is not a function, raised at server.js:12"
+        " (see line 1 of nodes/n0/server.log)"
+    )

@@ -13,41 +13,14 @@ from hearsay.base.units import MS, SECOND, Nanos
 from hearsay.checker.by_workload.bank import BankChecker
 from hearsay.checker.interface.base import Budget
 from hearsay.checker.raft.timeline import cluster_timeline
-from hearsay.checker.verdicts.verdict import Anomaly, AnomalySpan, Invalid
+from hearsay.checker.verdicts.verdict import Anomaly, AnomalySpan, Dependency, Invalid
 from hearsay.histories.cluster.observation import Leading
 from hearsay.histories.cluster.poll import Status, StatusPoll
 from hearsay.histories.cluster.trace import RoleChanged
 from hearsay.histories.history import FaultWindow, History
 from hearsay.histories.text.formatting import capitalize
 from hearsay.histories.text.notation_parser import parse_history
-
-KILL = FaultWindow(
-    kind="kill", nodes=("n0",), detail="", began=Nanos(0), ended=Nanos(0), evidence="", effect=True
-)
-FAULTS = {
-    "kill": KILL,
-    "kill n2": replace(KILL, nodes=("n2",)),
-    "power": replace(KILL, kind="power", lost_files=(("n0", "wal"),)),
-    "synced power": replace(KILL, kind="power"),
-    "idle power": replace(KILL, kind="power", effect=False),
-    "damage": replace(KILL, kind="damage:truncate", detail="cut off 9 bytes of wal"),
-    "idle damage": replace(KILL, kind="damage:truncate", effect=False),
-    "pause": replace(KILL, kind="pause"),
-    "crash": replace(KILL, kind="crash", evidence="n0 crashed before a sync of wal"),
-    "disk": replace(KILL, kind="disk:fail-sync", evidence="calls that failed: 1, first of wal"),
-    "partition": replace(
-        KILL,
-        kind="partition",
-        detail="n0 <-x-> n1, n0 <-x-> n2",
-        cuts=(("n0", "n1"), ("n1", "n0"), ("n0", "n2"), ("n2", "n0")),
-    ),
-}
-
-
-def at(second: float, name: str) -> FaultWindow:
-    """Return a fault that begins then, and lasts for a second."""
-    began = round(second * 1000) * MS
-    return replace(FAULTS[name], began=Nanos(began), ended=Nanos(began + 1000 * MS))
+from tests.hearsay.analysis.diagnosis.scenes import at, calls, links
 
 
 def lost_write(*faults: FaultWindow, reader: str = "n0", between: str = "") -> History:
@@ -431,3 +404,198 @@ def test_a_stale_node_is_called_a_follower_or_behind_if_the_records_show_it(
     anomaly = Anomaly("nonlinearizable", "", evidence=(0, 1, 2))
     found = diagnose_by_faults(lost_write(reader="n1"), anomaly, states.describe)
     assert found.description.partition("needs none")[2].removeprefix(". ") == capitalize(state)
+
+
+@pytest.mark.parametrize(
+    ("fault", "reader", "harm"),
+    [
+        (at(1.999, "kill"), "n0", None),
+        (at(2, "kill"), "n0", " and was killed"),
+        (at(2.1, "kill"), "n0", " and was killed"),
+        (at(9.1, "kill"), "n0", " and was killed 7.00 s later"),
+        (at(3, "kill", kind="kill:terminate"), "n0", " and was shut down 900 ms later"),
+        (at(3, "damage"), "n0", " and had its files damaged 900 ms later"),
+        (at(2.1, "kill n1"), "n1", " while n1 was down"),
+        (at(3, "kill n1"), "n1", ", and n1 was killed 900 ms later"),
+        (at(1.5, "crash", nodes=("n1",)), "n1", ", and n1 crashed"),
+        (at(1.5, "pause", nodes=("n1",)), "n1", " while n1 was paused"),
+        (at(1.5, "pause"), "n1", None),
+        (at(1.5, "disk"), "n0", " while it had a failing disk"),
+        (at(2.1, "disk"), "n0", None),
+        (at(1.5, "disk", kind="disk:slow"), "n0", None),
+        (at(1.5, "partition", kind="slow"), "n1", " while it had a poor connection to n1"),
+        (at(1.5, "partition", cuts=links("01")), "n0", " while it was cut off from n1"),
+        (at(1.5, "partition", cuts=links("01 12")), "n0", None),  # It has a majority with n2.
+    ],
+)
+def test_a_diagnosis_opens_with_what_the_blamed_fault_did(
+    fault: FaultWindow, reader: str, harm: str | None
+) -> None:
+    found = diagnose(lost_write(fault, reader=reader))
+    opening = None if found.candidates else found.description.partition(" (")[0]
+    assert opening == (harm and f"n0 acknowledged x = 2{harm}")
+
+
+def sentences(history: History, kind: str = "lost-write", *cycle: Dependency) -> list[str]:
+    """Return the diagnosis of an anomaly whose proof is the first and the last operation."""
+    anomaly = Anomaly(kind, "", evidence=(0, len(history.ops) - 1), cycle=cycle)
+    return diagnose_by_faults(history, anomaly).description.split(". ")
+
+
+@pytest.mark.parametrize(
+    ("call", "said"),
+    [
+        ("add x 2", "acknowledged the addition of 2 to x"),
+        ("read x -> 2", "returned x = 2"),
+        ("txn { write x 2 }", "answered the transaction in op 0"),
+        ("enqueue x 2", "answered op 0 (enqueue x 2)"),
+    ],
+)
+def test_each_sort_of_answer_has_its_own_words(call: str, said: str) -> None:
+    assert sentences(calls(f"{call} @1, read x -> 1 @5"), "wrong") == [
+        f"n0 {said}",
+        "Afterwards, n0 returned x = 1",
+        "No fault had begun, so the bug needs none",
+    ]
+
+
+WITHOUT_WRITE = "After the restart, n0 answered op 1 without that write"
+
+
+@pytest.mark.parametrize(
+    ("text", "ending"),
+    [
+        ("write x 2 @1, read x -> 1 @3.001", "After the restart, x was 1 again"),
+        ("write x 2 @1, read x -> 1 @3", "Afterwards, n0 returned the older value x = 1"),
+        ("write x 2 @1, n1: read x -> 1 @5", "Afterwards, n1 returned the older value x = 1"),
+        ("read x -> 2 @1, read x -> 1 @5", "After the restart, n0 returned x = 1"),
+        ("write x 2 @1, read y -> 1 @5", WITHOUT_WRITE),
+        ("write x 2 @1, write x 3 @5", WITHOUT_WRITE),
+        ("write x 2 @1, txn { read x; read y } -> 1 | 1 @5", WITHOUT_WRITE),
+        ("add x 2 @1, read x -> [] @5", WITHOUT_WRITE),
+    ],
+)
+def test_the_older_value_is_quoted_only_for_one_write_and_one_read_of_a_register(
+    text: str, ending: str
+) -> None:
+    assert sentences(calls(text, at(3, "kill")))[-1] == ending
+
+
+@pytest.mark.parametrize(("edge", "ending"), [("rw", "x was 1 again"), ("ww", "n0 returned x = 1")])
+def test_in_a_cycle_only_an_antidependency_means_a_missed_write(edge: str, ending: str) -> None:
+    history = calls("write x 2 @1, read x -> 1 @5", at(3, "kill"))
+    step = Dependency(earlier=1, later=0, kind=edge, key="x", why="")
+    assert sentences(history, "G-single", step)[-1] == f"After the restart, {ending}"
+
+
+@pytest.mark.parametrize(
+    ("between", "fault", "has_survivor"),
+    [
+        ("write y 7 @2, read y -> 7 @4", at(3, "kill"), True),
+        ("write y 7 @2, read y -> 7 @4", at(0.5, "disk"), False),
+        ("write y 7 @2.9, read y -> 7 @4", at(3, "kill"), False),
+        ("write y 7 @1.05, read y -> 7 @4", at(3, "kill"), False),
+        ("write y 7 @2, read y -> 7 @3", at(3, "kill"), False),
+        ("n1: write y 7 @2, read y -> 7 @4", at(3, "kill"), False),
+        ("write y 7 @2, n1: read y -> 7 @4", at(3, "kill"), False),
+        ("write y 7 @2, write y 7 @3.5, read y -> 7 @4", at(3, "kill"), False),
+    ],
+)
+def test_a_survivor_was_written_once_between_the_write_and_the_stop_and_read_after_it(
+    between: str, fault: FaultWindow, *, has_survivor: bool
+) -> None:
+    found = sentences(calls(f"write x 2 @1, {between}, read x -> 1 @5", fault))
+    survivor = (
+        "Op 1 (write y 7) came later, but survived that fault, so what is missing is not simply"
+        " the newest writes"
+    )
+    assert (survivor in found) == has_survivor
+
+
+@pytest.mark.parametrize(
+    ("cuts", "writes", "is_split"),
+    [
+        ("01 10 02 20", "write y 1 @3, n1: txn { read y; write y 2 } -> 1 @3.9", True),
+        ("01 10 02 20", "write y 1 @2.99, n1: write y 2 @3.9", False),
+        ("01 10 02 20", "write y 1 @3, n1: write y 2 @3.91", False),
+        ("01 10 02 20", "write y 1 @3, n1: write y 2: failed @3.5", False),
+        ("01 10", "write y 1 @3, n1: write y 2 @3.5, n2: read y -> 2 @4", False),
+        ("01 10 02", "write y 1 @3, n2: write y 2 @3.5", False),
+        ("01 21 20 02", "write y 1 @3, n1: write y 2 @3.5", False),
+    ],
+    ids=["split", "before", "after", "failed", "bridge", "only outbound", "not inbound"],
+)
+def test_a_split_brain_takes_writes_on_both_sides_of_a_complete_partition(
+    cuts: str, writes: str, *, is_split: bool
+) -> None:
+    partition = at(3, "partition", cuts=links(cuts))
+    found = sentences(calls(f"write x 2 @1, {writes}, n1: read x -> 1 @5", partition))
+    split = "Both sides of the partition accepted writes: n0 accepted 1 write, and n1 accepted 1"
+    assert found[2:] == ([split] if is_split else [])
+
+
+@pytest.mark.parametrize(
+    ("ends", "is_race"),
+    [((), True), ((4.999,), True), ((5,), False), ((2, 6.65), False), ((2, 6.651), True)],
+)
+def test_a_race_is_suggested_only_if_no_fault_can_have_been_active(
+    ends: tuple[float, ...], *, is_race: bool
+) -> None:
+    # Faults without effect are no candidates, but each one that had begun was active.
+    faults = (at(end - 1, "idle damage") for end in ends)
+    found = sentences(calls("write x 1 @5, n1: write x 2 @5.05", *faults), "wrong")
+    race = (
+        "ops 0 and 1 ran at the same time at n0 and n1 while no fault was active, which suggests"
+        " a race"
+    )
+    assert (found == [race]) == is_race
+
+
+def test_a_culprit_that_answered_first_is_not_said_to_have_answered_afterwards() -> None:
+    anomaly = Anomaly("wrong", "", evidence=(0, 1), culprit=0)
+    assert diagnose_by_faults(calls("read x -> 1 @1, write x 1 @5"), anomaly) == Diagnosis(
+        "", ("n0",)
+    )
+
+
+def test_a_call_without_an_answer_is_not_said_to_be_acknowledged() -> None:
+    history = calls("write x 2: unknown @1, read x -> 1 @5", at(3, "kill"))
+    assert sentences(history) == [
+        "no answer at n0 up to op 1 shows the write of op 0, which was made at 1.000 s"
+    ]
+
+
+def test_the_later_batch_in_the_proof_of_a_lost_entry_is_not_the_lost_one() -> None:
+    history = calls("append s 1 @1, append s 2 @5, read s -> [2] @6", at(3, "kill"), at(7, "kill"))
+    found = diagnose_by_faults(history, Anomaly("lost-entry", "", evidence=(0, 1, 2)))
+    assert blamed_and_listed(found) == ([3], [])
+
+
+def test_a_fault_before_the_write_that_a_read_still_returned_is_no_rival() -> None:
+    text = "write x 1 @1, write x 2 @20, write x 3 @21, read x -> 2 @25"
+    history = calls(text, at(2, "kill n2"), at(23, "kill"))
+    found = diagnose_by_faults(history, Anomaly("lost-write", "", evidence=(0, 1, 2, 3)))
+    assert blamed_and_listed(found) == ([23], [])
+
+
+def test_an_outage_that_began_with_a_fault_is_told_what_that_fault_hit() -> None:
+    assert diagnose_nodes(OUTAGE, at(20, "partition")) == Diagnosis(
+        "n0 had no connection to n1 and n2 (partition, 20.000 s to 21.000 s)"
+    )
+
+
+@pytest.mark.parametrize(
+    ("anomaly", "fault", "listed"),
+    [
+        (replace(DEATH, kind="log alarm"), at(18.5, "kill"), [18.5]),
+        (replace(DEATH, at=None), at(18.5, "kill"), []),
+        (DEATH, at(3, "disk", nodes=("n1",)), []),
+        (DEATH, at(3, "damage", nodes=("n1",)), []),
+        (replace(DEATH, nodes=("n0", "n1")), at(3, "disk", nodes=("n1",)), [3]),
+    ],
+    ids=["no death", "no time", "other disk", "other files", "one of the nodes"],
+)
+def test_a_fault_is_a_candidate_if_it_was_recent_or_hit_the_files_of_a_failed_node(
+    anomaly: Anomaly, fault: FaultWindow, listed: list[float]
+) -> None:
+    assert blamed_and_listed(diagnose_nodes(anomaly, fault)) == ([], listed)
