@@ -28,7 +28,7 @@ from hearsay.checker.models.catalogue import CODECS, MODELS, stock_base
 from hearsay.checker.models.guarded import with_initial_states
 from hearsay.checker.models.preparation import prepare_model
 from hearsay.checker.transactions.consistency_models import ALIASES, IMPLIES, canonical_model_name
-from hearsay.histories.calls.call import Value
+from hearsay.histories.calls.call import Scalar, Value
 from hearsay.histories.calls.values import freeze
 from hearsay.histories.cluster.event import JournalHeader
 from hearsay.histories.errors import UnsupportedValue
@@ -287,6 +287,12 @@ def _parse_initial(text: str) -> InitialValues:
         ) from error
 
 
+def _parse_permits(text: str) -> Scalar:
+    if text == UNKNOWN or isinstance(permits := _parse_initial(text), Mapping | tuple):
+        raise BadOption("--initial", f"the initial value of a {SEMAPHORE} is a number of permits")
+    return permits
+
+
 def parse_renames(texts: Iterable[str]) -> dict[str, str]:
     """Parse options like ``--rename broadcast=add`` into a map from old to new function names.
 
@@ -323,9 +329,7 @@ def _spec_for_model(name: str, requested: CheckOptions) -> CheckSpec:
             checkers=(_condition_checker(requested, user_model),),
         )
 
-    permits = _parse_initial(requested.initial) if name == SEMAPHORE and requested.initial else None
-    if isinstance(permits, Mapping | tuple):
-        raise BadOption("--initial", f"the initial value of a {SEMAPHORE} is a number of permits")
+    permits = _parse_permits(requested.initial) if name == SEMAPHORE and requested.initial else None
     try:
         model = MODELS[name](permits)
     except ValueError as error:

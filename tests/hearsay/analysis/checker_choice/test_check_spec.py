@@ -52,6 +52,10 @@ NOT_TRANSACTIONS = "needs a workload of read-write transactions, such as --workl
             "--initial: the initial value of a semaphore is a number of permits",
         ),
         (
+            CheckOptions(model="semaphore", initial="unknown"),
+            "--initial: the initial value of a semaphore is a number of permits",
+        ),
+        (
             CheckOptions(model="semaphore", initial="0"),
             "--initial: the number of permits must be a positive integer, not 0",
         ),
