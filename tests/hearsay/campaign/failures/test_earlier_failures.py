@@ -10,7 +10,9 @@ from typing import Any
 import pytest
 from msgspec.structs import replace
 
+from hearsay.base.errors import BadInput
 from hearsay.campaign.coordinator import Coordinator, open_campaign
+from hearsay.campaign.failures import earlier_failures
 from hearsay.campaign.failures.earlier_failures import (
     MISSES_MAX,
     TRIES,
@@ -19,9 +21,11 @@ from hearsay.campaign.failures.earlier_failures import (
     RetriedFailure,
     read_failures,
     update_failures,
+    with_retries,
 )
 from hearsay.campaign.records import Record
-from hearsay.campaign.spec import read_spec
+from hearsay.campaign.sampling.values import Choices
+from hearsay.campaign.spec import read_spec, sampled_task
 from hearsay.campaign.summary.summary import summarize
 from hearsay.campaign.task import Task
 from hearsay.campaign.workers.jobs import Job, RunJob
@@ -137,3 +141,115 @@ def test_a_failure_is_forgotten_only_after_several_misses_in_a_row(tmp_path: Pat
         kept, _ = read_failures(file)
         update_failures(file, [RetriedFailure(kept, recurrence)], [])
     assert read_failures(file) == (other,)
+
+
+def test_the_file_is_made_for_the_first_failure_and_emptied_after_the_last(tmp_path: Path) -> None:
+    update_failures(file := tmp_path / "failures.json", [], [])
+    assert not file.exists()
+
+    update_failures(file, [], [failure := replace(failure_of(task(0)), misses=MISSES_MAX - 1)])
+    update_failures(file, [RetriedFailure(failure, Recurrence.DID_NOT_COME_BACK)], [])
+    assert read_failures(file) == ()
+
+
+# --- which runs repeat a failure -----------------------------------------------------
+
+CHOICES = [
+    Choices(
+        fixed={},
+        values={"workload": ("register", "set")},
+        kinds={"kill": ("kill",), "partition": ("partition:ring",)},
+    )
+]
+
+
+@pytest.fixture
+def _at_most_a_minute(monkeypatch: pytest.MonkeyPatch) -> None:
+    """Replace the check of a run's options, which would load its system."""
+
+    def check(task: Task) -> None:
+        if task.options.time_s > 60:
+            raise BadInput("too long")
+
+    monkeypatch.setattr(earlier_failures, "check_task", check)
+
+
+without_system = pytest.mark.usefixtures("_at_most_a_minute")
+
+
+def failure_of(failed: Task) -> EarlierFailure:
+    return EarlierFailure.of(LOST, "night/1", failed)
+
+
+def retries_of(failure: EarlierFailure, *tasks: Task) -> list[Task]:
+    planned = with_retries(tasks, [failure], CHOICES)
+    return [task for task in planned if task.earlier_failure is not None]
+
+
+@without_system
+@pytest.mark.parametrize(
+    ("live", "failed_seeds", "seeds", "failures", "extra"),
+    [
+        pytest.param(True, [7], [0, 1, 7, 7, 7], [0, 0, 0], 3, id="live"),
+        pytest.param(True, [7, 8], [0, 1, *[7, 8] * 3], [0, 1] * 3, 6, id="taking turns"),
+        pytest.param(False, [7], [0, 1, 7], [0], 1, id="simulated"),
+        pytest.param(True, [0], [1, 0], [0], 0, id="planned anyway"),
+    ],
+)
+def test_only_a_live_run_that_is_not_planned_anyway_gets_several_tries(
+    *, live: bool, failed_seeds: list[int], seeds: list[int], failures: list[int], extra: int
+) -> None:
+    earlier = [failure_of(task(seed, live=live)) for seed in failed_seeds]
+    tasks = with_retries([task(0, live=live), task(1, live=live)], earlier, [])
+    assert [(task.number, task.options.seed) for task in tasks] == list(enumerate(seeds))
+    assert [task.earlier_failure for task in tasks[-len(failures) :]] == failures
+    assert sum(task.is_extra for task in tasks) == extra
+
+
+@without_system
+def test_a_failure_is_repeated_only_by_an_ordinary_run_of_its_scope() -> None:
+    earlier = [failure_of(task(7, live=True)), failure_of(task(8))]
+    startup_check = replace(task(0, live=True), is_startup_check=True, matrix=1)
+    tasks = with_retries([startup_check, task(1)], earlier, [])
+    assert [task.earlier_failure for task in tasks] == [None, None, 1]
+
+
+@without_system
+def test_a_failure_keeps_its_settings_as_long_as_the_campaign_has_them() -> None:
+    safe, fast = (replace(task(0), fixed={"set": [f"sync={text}"]}) for text in ("yes", "no"))
+    tasks = with_retries([safe, fast], [failure_of(fast)], [])
+    assert [(task.fixed, task.earlier_failure) for task in tasks] == [
+        (safe.fixed, None),
+        (fast.fixed, 0),
+    ]
+    assert [retry.fixed for retry in retries_of(failure_of(fast), safe)] == [safe.fixed]
+
+
+@without_system
+def test_the_file_sets_the_size_of_a_run_if_that_is_valid_and_no_other_option() -> None:
+    failure = replace(failure_of(task(0)), durations={"time_s": 33, "nodes": 9})
+    (retry,) = retries_of(failure, task(0))
+    assert retry.given == {**task(0).given, "time_s": 33}
+    assert retries_of(replace(failure, durations={"time_s": 61}), task(0)) == []
+
+
+@without_system
+@pytest.mark.parametrize(
+    ("sampled", "is_repeated"),
+    [
+        ({"workload": "set", "time": "20"}, True),
+        ({"faults": "kill,partition:ring"}, True),
+        ({"workload": "evil.py:workload", "time": "20"}, False),
+        ({"faults": "kill,damage:wipe"}, False),
+        ({"faults": "none"}, False),
+        ({"time": "soon"}, False),
+        ({"set binary": "evil"}, False),
+    ],
+)
+def test_a_random_run_is_repeated_only_with_values_that_the_campaign_may_choose(
+    *, sampled: dict[str, str], is_repeated: bool
+) -> None:
+    planned = sampled_task(CHOICES, 0, {}, seed=7)
+    failure = replace(failure_of(planned), sampled=sampled)
+    retries = [(retry.options.seed, retry.sampled) for retry in retries_of(failure, planned)]
+    assert retries == [(7, sampled)] * (TRIES if is_repeated else 0)

@@ -15,9 +15,10 @@ from hearsay.campaign.failures.weaker_guarantees import SecondCheck
 from hearsay.checker.by_workload.sets import SetFullChecker
 from hearsay.checker.interface.base import Budget
 from hearsay.checker.verdicts.verdict import Invalid
-from hearsay.histories.calls.call import Add, Call, Failed, Ok, Outcome, Read
+from hearsay.histories.calls.call import Add, Call, Failed, Ok, Outcome, Read, Write
 from hearsay.histories.history import FaultWindow, History
-from hearsay.histories.op import Op, ProcessId
+from hearsay.histories.op import FOREVER, Op, ProcessId, replace_fields
+from tests.ops import op_of
 
 TICK_NS = SECOND // 10
 TICKS = 200
@@ -139,3 +140,105 @@ def test_only_a_loss_before_the_recovery_is_known(
 
     left = SecondCheck(checkers, history, 2, Budget()).remainders(verdicts, [LOST_WRITE])
     assert isinstance(left.get(checkers[0].name), Invalid) == is_new
+
+
+# --- single calls, at whole seconds --------------------------------------------------
+
+
+def call_at(node: int, second: int, call: Call, outcome: Outcome) -> Op:
+    op = op_of(0, node, call, outcome, (second * SECOND, second * SECOND))
+    return replace_fields(op, node=f"n{node}")
+
+
+def writes(node: int, *seconds: int) -> list[Op]:
+    """Let ``node`` write the time of each call."""
+    return [call_at(node, second, Write("k", second), Ok()) for second in seconds]
+
+
+def reads(node: int, second: int, *, value: int = 1) -> Op:
+    return call_at(node, second, Read("k"), Ok(value))
+
+
+def refuses(node: int, second: int, call: Call) -> Op:
+    return call_at(node, second, call, Failed("no"))
+
+
+def windows(
+    ops: list[Op], *faults: tuple[int, int], last_reads_from: int = FOREVER
+) -> list[tuple[int, int]]:
+    in_order = sorted(ops, key=lambda op: op.invoked)
+    numbered = tuple(replace_fields(op, index=index) for index, op in enumerate(in_order))
+    history = replace(History(numbered), last_reads_from=Nanos(last_reads_from))
+    found = recovery_windows(history, [partition(10 * began, 10 * end) for began, end in faults])
+    return [(began // SECOND, recovered // SECOND) for began, recovered in found]
+
+
+def test_faults_that_overlap_or_touch_have_one_window() -> None:
+    assert windows([]) == []
+    assert windows([], (8, 9), (1, 2), (3, 6), (4, 5), (6, 7)) == [(1, 2), (3, 7), (8, 9)]
+
+
+WRITE = Write("k", 0)
+
+
+@pytest.mark.parametrize(
+    ("ops", "recovered"),
+    [
+        pytest.param([], 20, id="nothing"),
+        pytest.param(writes(0, 23), 23, id="a write"),
+        pytest.param([reads(0, 25)], 25, id="a read"),
+        pytest.param([refuses(0, 22, Read("k")), reads(0, 25)], 25, id="after a refused read"),
+        pytest.param([refuses(0, 22, WRITE), reads(0, 25)], 20, id="after a refused write"),
+        pytest.param([reads(2, 25)], 20, id="a read at a node that never wrote"),
+        pytest.param([*writes(1, *range(30, 40)), *writes(0, 45)], 45, id="after a long silence"),
+        pytest.param(
+            [refuses(0, 22, WRITE), *writes(1, *range(30, 37)), *writes(0, 45)],
+            45,
+            id="after a refusal and a few writes of the new leader",
+        ),
+    ],
+)
+def test_the_old_leader_prolongs_the_window_by_its_answers_until_it_steps_down(
+    ops: list[Op], recovered: int
+) -> None:
+    assert windows([*writes(0, 1), *writes(1, 15, 50), *ops], (10, 20)) == [(10, recovered)]
+
+
+@pytest.mark.parametrize(
+    ("ended", "elected", "recovered"), [(20, 30, 35), (20, 31, 20), (11, 13, 35), (11, 14, 11)]
+)
+def test_an_election_may_outlast_its_fault_by_as_long_again_or_by_two_seconds(
+    ended: int, elected: int, recovered: int
+) -> None:
+    assert windows([*writes(0, 1, 35), *writes(1, elected, 50)], (10, ended)) == [(10, recovered)]
+
+
+RIVALS = [*writes(0, 1, 19, 20, 40), *writes(1, 15, 21, 50)]
+
+
+@pytest.mark.parametrize(
+    ("ops", "recovered"),
+    [
+        pytest.param([reads(1, 25, value=20)], 25, id="the other's write"),
+        pytest.param([reads(1, 25, value=19)], 40, id="a write during the fault"),
+        pytest.param([reads(1, 25, value=21)], 40, id="its own write"),
+        pytest.param([reads(2, 25, value=20), reads(2, 27, value=21)], 27, id="through a third"),
+    ],
+)
+def test_rivals_are_reunited_by_reading_what_was_written_after_the_fault(
+    ops: list[Op], recovered: int
+) -> None:
+    assert windows([*RIVALS, *ops], (10, 20)) == [(10, recovered)]
+
+
+def test_a_window_ends_with_the_final_reads_at_the_latest() -> None:
+    assert windows(RIVALS, (10, 20), last_reads_from=33 * SECOND) == [(10, 33)]
+
+
+def test_rivals_prove_nothing_if_no_write_preceded_the_first_fault() -> None:
+    assert windows([reads(0, 1), *writes(0, 10, 40), *writes(1, 15, 50)], (10, 20)) == [(10, 20)]
+
+
+def test_each_window_is_judged_by_the_calls_between_the_previous_one_and_the_next_fault() -> None:
+    ops = [*writes(0, 1, 23, 60, 73), *writes(1, 15, 50, 90)]
+    assert windows(ops, (10, 20), (60, 70)) == [(10, 23), (60, 73)]

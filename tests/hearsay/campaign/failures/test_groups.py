@@ -81,3 +81,11 @@ def test_a_system_that_never_starts_makes_one_group() -> None:
     assert [group.signature for group in group_findings(findings(*broken))] == [
         "environment: # ended; see runs/#/server.log"
     ]
+
+
+def test_a_group_that_needs_no_more_repetitions_holds_up_no_other() -> None:
+    tasks = {number: task(number, live=True) for number in range(4)}
+    repeated = failing(0), failing(1), again(1, 1)
+    others = failing(2, found="bank: money lost"), task_result(3, "inconclusive")
+    groups = group_findings(findings(*repeated, *others))
+    assert [(run.task, attempt) for run, attempt in pending_reruns(groups, tasks, 1)] == [(2, 1)]

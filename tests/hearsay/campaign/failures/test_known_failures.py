@@ -9,7 +9,13 @@ import pytest
 from msgspec.structs import replace
 
 from hearsay.base.errors import BadInput
-from hearsay.campaign.failures.known_failures import KnownFailure, near_misses, read_known_failures
+from hearsay.campaign.failures.known_failures import (
+    KnownFailure,
+    near_misses,
+    read_known_failures,
+    suggest_entry,
+    without_signatures,
+)
 from hearsay.campaign.records import Record, TaskResult
 from hearsay.campaign.spec import known_failures_of, read_spec
 from hearsay.campaign.task import Task
@@ -253,3 +259,61 @@ def test_a_near_miss_says_what_differs(entry: dict[str, Any], difference: str | 
     known = KnownFailure(reason="x", **entry)
     lines = near_misses([known], {"a: lost-entry": ["any: lost-write"]}, OPTIONS, ["kill"])
     assert [line.endswith(f"{difference}.") for line in lines] == ([True] if difference else [])
+
+
+def test_only_the_two_closest_entries_are_near_misses() -> None:
+    entries = [
+        KnownFailure(signature="b: other", reason="unrelated"),
+        KnownFailure(signature="a: b", reason="far", nodes=1, workload="set", faults=("kill",)),
+        KnownFailure(signature="a: b: stale", reason="near", nodes=1),
+        KnownFailure(signature="a: b", reason="nearest", workload="set"),
+    ]
+    assert near_misses(entries, {"a: b": []}, OPTIONS, []) == (
+        'It resembles the known failure "nearest", but that has workload = "set", and this run had'
+        ' "register".',
+        'It resembles the known failure "near", but that has nodes = 1, and this run had 3; and it'
+        ' has signature = "a: b: stale", and this run had "a: b".',
+    )
+
+
+def test_a_setting_that_was_left_alone_is_not_the_word_none() -> None:
+    entry = KnownFailure(signature="a: b", reason="x", set={"mode": "None"})
+    assert entry.differences(OPTIONS, []) == ['set.mode = "None", and this run had the default']
+
+
+def test_names_are_checked_in_each_entry_about_one_of_the_systems(tmp_path: Path) -> None:
+    entries = ('system = "other.py"\nworkload = "its-own"', 'system = "b.py"\nworkload = "mine"')
+    (file := tmp_path / "known.toml").write_text(
+        "".join(f"[[known]]\n{ENTRY}{entry}\n" for entry in entries)
+    )
+    assert len(read_known_failures(file, ["a.py", "b.py"], workloads=["mine"])) == 2
+    with pytest.raises(BadInput, match=r"known\[2\].workload"):
+        read_known_failures(file, ["a.py", "b.py"])
+
+
+def test_the_totals_of_a_verdict_stay_only_if_all_its_anomalies_do() -> None:
+    lost, stale = anomaly("lost", "one"), anomaly("stale", "another")
+    verdicts = {"set": Invalid((lost, stale), note="all at n0", more=5, loss="6 of 9 lost")}
+    assert without_signatures(verdicts, ["log: lost"]) == verdicts
+    assert without_signatures(verdicts, ["set: lost"]) == {"set": Invalid((stale,))}
+
+
+@pytest.mark.parametrize(
+    ("shared", "needed", "lines"),
+    [
+        ([], [], []),
+        (["kill", "power"], ["power"], ['faults = ["power"]']),
+        (["power", "kill"], [], ['# faults = ["kill", "power"]  # Name those that the bug needs.']),
+    ],
+)
+def test_a_suggested_entry_offers_in_a_comment_the_faults_that_may_be_needed(
+    shared: list[str], needed: list[str], lines: list[str]
+) -> None:
+    entry = suggest_entry(["a: b"], [task(0)], shared, needed)
+    assert entry == ("[[known]]", 'signature = "a: b"', *lines, 'reason = ""  # Say why.')
+
+
+def test_a_suggested_entry_with_a_vague_signature_is_limited_to_its_workload() -> None:
+    failed = replace(task(0).with_options({"nodes": 5}), fixed={"nodes": 5})
+    entry = suggest_entry(["a: b", "a: c: impossible-read"], [failed], [], [])
+    assert entry[2:-1] == ('workload = "register"', "nodes = 5")
