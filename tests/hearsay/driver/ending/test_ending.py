@@ -4,13 +4,13 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Sequence
-from itertools import chain
+from itertools import chain, pairwise
 
 import pytest
 
 from hearsay.base.units import MS, SECOND, Nanos
-from hearsay.driver.effects import AwaitCatchUp
-from hearsay.driver.ending.ending import CATCH_UP_MARGIN
+from hearsay.driver.effects import AwaitCatchUp, ProbeConnectivity
+from hearsay.driver.ending.ending import CATCH_UP_AFTER_WRITES_NS, CATCH_UP_MARGIN
 from hearsay.driver.ending.final_reads import FUTILE_ROUND_NS
 from hearsay.driver.read_back import ReadBack
 from hearsay.driver.run_state import Phase
@@ -67,6 +67,29 @@ def reads_without_end(_: Sequence[Call]) -> Generator:
 
 def topics_of(run: Run) -> set[Topic]:
     return {note.topic for note in events_of(run, Note)} - {"", "healing"}
+
+
+def test_a_lasting_lack_of_connectivity_is_noted_once_and_awaited_until_the_deadline() -> None:
+    run = short_run(lambda _: SLOW)
+    run.connected = lambda _: False
+    assert duration_of(run.run(), Phase.PROBING) == RECOVERY_MAX
+    assert [note for note in notes_of(run) if "connected" in note] == [
+        "not connected: n1 does not answer"
+    ]
+
+
+def test_a_healthy_run_takes_each_step_once_and_its_final_reads_come_before_the_writes() -> None:
+    run = short_run(lambda _: SLOW).run()
+    assert notes_of(run)[notes_of(run).index(Phase.PROBING.value) :] == [
+        "probing connectivity",
+        "waiting for the system to serve reads",
+        "waiting for the nodes to catch up",
+        "final reads",
+        "waiting for the system to serve all calls",
+        "waiting for the nodes to agree",
+        "ending",
+    ]
+    assert lag_check(run).last_reads_until == calls_in(run, Phase.RECOVERING)[0].time - 1
 
 
 # --- waiting for reads ---------------------------------------------------------------
@@ -250,6 +273,19 @@ def test_a_pause_of_hearsay_gives_a_late_write_more_time() -> None:
     assert duration_of(run.run(), Phase.FINAL) > RECOVERY_MAX + 2 * SECOND
 
 
+def test_reads_that_lack_a_write_are_repeated_by_new_clients_after_ever_longer_pauses() -> None:
+    run = short_run(lacks_writes=lambda _: True, recovery_max=20 * SECOND).run()
+    rounds = [call for call in calls_in(run, Phase.FINAL) if call.process % 3 == 0]
+    pauses = [round((after.time - before.time) / SECOND, 1) for before, after in pairwise(rounds)]
+    assert pauses[:4] == [0.5, 1, 2, 2]
+    assert len({call.process for call in rounds}) == len(rounds)
+
+
+def test_a_round_is_prolonged_only_by_answers_that_show_something_new() -> None:
+    run = short_run(lambda _: SLOW, final_generator=reads_without_end, final_max=SECOND).run()
+    assert duration_of(run, Phase.FINAL) == 50 * MS + SECOND
+
+
 def test_a_round_that_is_cut_short_does_not_replace_the_earlier_ones() -> None:
     run = short_run(
         lambda _: SLOW,
@@ -355,6 +391,15 @@ def test_nodes_get_time_to_catch_up_at_the_end_unless_they_have_lagged_all_along
     run.is_settled = lambda: caught_up
     time, last = [pair for pair in run.run().effects if isinstance(pair[1], AwaitCatchUp)][-1]
     assert last == AwaitCatchUp(Nanos(time + duration_ns))
+
+
+def test_nodes_that_lag_get_until_the_deadline_and_a_little_more_after_a_few_writes() -> None:
+    run = short_run(lambda _: SLOW)
+    run.is_settled = lambda: False
+    waits = [(time, wait) for time, wait in run.run().effects if isinstance(wait, AwaitCatchUp)]
+    (_, first), (written_at, second), _ = waits
+    assert first.until == run.times(ProbeConnectivity)[0] + RECOVERY_MAX
+    assert second.until == written_at + CATCH_UP_AFTER_WRITES_NS
 
 
 def test_the_check_for_lag_names_the_leader_and_no_time_out_if_the_nodes_have_caught_up() -> None:

@@ -340,6 +340,82 @@ def test_refusals_of_a_key_before_its_last_success_are_forgotten() -> None:
     assert not story.awaits_calls()
 
 
+def test_a_transaction_is_meant_to_abort_if_any_of_its_steps_is() -> None:
+    story = healed_with_leader()
+    story.fail_beyond_deadline(Txn("", (WRITE, Write(ABORT_KEY, 1))))
+    assert story.violation() is None
+
+
+def test_a_key_need_not_be_readable_if_no_write_of_it_succeeded_before_healing() -> None:
+    story = Story()
+    story.calls(WRITE, REFUSED, at=(0,))
+    story.heal()
+    story.calls(WRITE, OK, at=(0,))
+    story.calls(OTHER_READ, OK, at=(0,))
+    story.calls(Read("never written"), REFUSED, times=NEW_KEY_FAILURES_MIN)
+    story.fail_beyond_deadline(READ)
+    assert story.unproven_failure() is None
+
+
+def test_a_write_after_healing_does_not_show_that_its_key_can_be_read() -> None:
+    story = healed_with_leader()
+    story.calls(WRITE, OK, at=(0,))
+    story.calls(OTHER_READ, OK, at=(0,))
+    story.fail_beyond_deadline(READ)
+    assert (story.failure().service, story.failure().key) == ("reads", "k")
+
+
+@pytest.mark.parametrize("after_fault", [False, True])
+def test_a_key_that_never_worked_must_be_writable_only_if_it_is_new_since_a_fault(
+    *, after_fault: bool
+) -> None:
+    story = Story()
+    story.heal(after_fault=after_fault)
+    story.calls(OTHER_WRITE, OK, at=(0,))
+    story.fail_beyond_deadline(WRITE)
+    assert story.failure().is_violation if after_fault else story.violation() is None
+
+
+@pytest.mark.parametrize(
+    ("other_calls", "protected_keys", "is_in_use"),
+    [(OTHER_CALLS_MAX - 1, [], True), (OTHER_CALLS_MAX, [], False), (OTHER_CALLS_MAX, ["k"], True)],
+)
+def test_a_key_must_be_writable_if_it_was_used_lately_or_is_protected(
+    *, other_calls: int, protected_keys: list[str], is_in_use: bool
+) -> None:
+    story = Story()
+    story.calls(WRITE, OK, at=(0,))
+    story.calls(OTHER_WRITE, OK, at=(0,), times=other_calls)
+    story.tracker.record_healing(story.next_op, protected_keys)
+    story.calls(OTHER_WRITE, OK, at=(0,))
+    story.fail_beyond_deadline(WRITE)
+    assert (story.violation() is not None) == is_in_use
+
+
+@pytest.mark.parametrize(("died_later", "is_required"), [([], True), (["n1"], False)])
+def test_a_key_must_outlive_dead_nodes_only_if_it_was_served_after_the_last_death(
+    *, died_later: list[str], is_required: bool
+) -> None:
+    story = Story()
+    story.calls(WRITE, OK, at=(2,))
+    story.lose("n2")
+    story.calls(WRITE, OK, at=(0,))
+    for node in died_later:
+        story.lose(node)
+    story.tracker.record_absent(["n2", *died_later], lacks_quorum=False)
+    story.heal()
+    story.calls(OTHER_WRITE, OK, at=(0,))
+    story.fail_beyond_deadline(WRITE)
+    assert (story.violation() is not None) == is_required
+
+
+def test_a_node_diverts_calls_if_its_clients_take_them_to_another() -> None:
+    story = Story()
+    story.calls(WRITE, OK)
+    story.calls(WRITE, OK, at=(0,), contact=2)
+    assert story.tracker.diverting_nodes == {2}
+
+
 # --- how many nodes must serve -------------------------------------------------------
 
 
@@ -431,6 +507,69 @@ def test_writes_that_never_worked_are_expected_only_after_a_fault(*, after_fault
     assert story.tracker.expects("write") == after_fault
 
 
+@pytest.mark.parametrize(
+    ("serving_nodes_min", "absent", "required"),
+    [(0, [], 3), (2, [], 2), (0, ["n2"], 2), (2, ["n2"], 1), (1, ["n2"], 1)],
+)
+def test_fewer_nodes_must_serve_if_the_system_says_so_or_if_some_are_absent(
+    serving_nodes_min: int, absent: list[str], required: int
+) -> None:
+    story = Story(serving_nodes_min=serving_nodes_min)
+    story.calls(WRITE, OK)
+    story.tracker.record_absent(absent, lacks_quorum=False)
+    assert required_after(story) == required
+
+
+def test_nothing_must_be_served_without_a_quorum() -> None:
+    story = healed_with_leader()
+    story.tracker.record_absent(["n1", "n2"], lacks_quorum=True)
+    assert not story.tracker.expects("write")
+
+
+def test_a_kind_that_never_worked_is_not_expected_if_another_of_its_class_did() -> None:
+    story = healed_with_leader()
+    story.calls(SWAP, REFUSED)
+    story.calls(READ, REFUSED)
+    assert (story.tracker.expects("cas"), story.tracker.expects("read")) == (False, True)
+
+
+def test_a_failure_while_the_first_fault_is_injected_ends_the_baseline() -> None:
+    story = Story()
+    story.calls(WRITE, OK)
+    story.calls(WRITE, REFUSED, is_injecting=True)
+    assert required_after(story) == 3
+
+
+def test_a_node_that_joins_others_does_not_count_while_calls_keep_failing() -> None:
+    story = Story()
+    story.calls(WRITE, OK, at=(0, 1), times=2)
+    story.tracker.record_fault()
+    for _ in range(CALLS_MIN):
+        story.calls(WRITE, OK)
+        story.calls(READ, REFUSED, at=(0,))
+    assert required_after(story) == 2
+
+
+def test_an_old_leader_may_ignore_calls_if_only_one_node_serves_at_a_time() -> None:
+    story = Story()
+    story.calls(WRITE, OK, at=(0,), times=2)
+    story.heal()
+    story.calls(WRITE, OK, at=(1,))
+    story.pass_deadline()
+    story.calls(WRITE, TIMED_OUT, at=(0, 2), times=3)
+    assert story.violation() is None
+
+
+def test_a_replaced_node_that_has_timed_out_is_forgiven_once_it_refuses_calls() -> None:
+    story = Story()
+    story.calls(WRITE, OK, at=(0, 1), times=2)
+    story.heal()
+    story.calls(WRITE, OK, at=(0, 2))
+    story.calls(WRITE, TIMED_OUT, at=(1,))
+    story.fail_beyond_deadline(WRITE, at=(1,))
+    assert story.violation() is None
+
+
 # --- which calls are awaited ---------------------------------------------------------
 
 
@@ -485,6 +624,34 @@ def test_a_few_calls_are_made_in_any_case_but_not_for_a_node_that_lags() -> None
     story.heal()
     assert story.awaits_calls(only_failing=False)
     assert not story.awaits_calls(only_failing=False, only_kinds=True)
+
+
+@pytest.mark.parametrize(("calls", "is_awaited"), [(CALLS_MIN - 1, True), (CALLS_MIN, False)])
+def test_a_healthy_system_gets_just_the_few_calls(*, calls: int, is_awaited: bool) -> None:
+    story = Story()
+    story.calls(WRITE, OK, at=(0,))
+    story.heal()
+    story.calls(WRITE, OK, at=(0,), times=calls)
+    assert story.awaits_calls(only_failing=False) == is_awaited
+
+
+def test_a_key_that_has_not_failed_is_awaited_for_a_number_of_calls_after_healing() -> None:
+    story = healed_with_leader()
+    story.calls(OTHER_WRITE, OK, at=(0,), times=OTHER_CALLS_MAX - 2)
+    assert story.awaits_calls(only_failing=False)
+    assert not story.awaits_calls(only_failing=True)
+
+    story.calls(OTHER_WRITE, OK, at=(0,))
+    assert not story.awaits_calls(only_failing=False)
+
+
+def test_a_node_that_lags_gets_calls_for_a_failing_kind_but_not_for_a_failing_key() -> None:
+    story = healed_with_leader()
+    story.calls(WRITE, REFUSED)
+    assert not story.awaits_calls(only_kinds=True)
+
+    story.calls(READ, REFUSED)
+    assert story.awaits_calls(only_kinds=True)
 
 
 def unreliable(*, failures_before: int, failures_after: int) -> Story:
@@ -626,3 +793,42 @@ def test_a_violation_that_is_named_for_another_need_still_shows_its_proof() -> N
     story.fail_beyond_deadline(WRITE)
     assert story.failure().service == "reads"
     assert story.failure().ops == (*reads, *range(story.next_op - 3, story.next_op))
+
+
+@pytest.mark.parametrize("failures", [FAILURES_KEPT - 1, FAILURES_KEPT])
+def test_a_kind_that_ran_out_after_a_long_series_of_failures_leaves_the_recovery_unproven(
+    failures: int,
+) -> None:
+    story = Story()
+    story.calls(WRITE, OK, at=(0,))
+    story.tracker.record_fault()
+    story.calls(WRITE, REFUSED, at=(0,), times=failures)
+    story.heal()
+    ops = tuple(range(1, 1 + failures))
+    series = NotRecovered(time=story.now, service="writes", kind="write", since=Nanos(MS), ops=ops)
+    assert story.unproven_failure() == (series if failures == FAILURES_KEPT else None)
+
+
+@pytest.mark.parametrize(
+    ("read_before", "read_after", "kind"),
+    [
+        pytest.param(ALL, (), "read", id="reads before writes"),
+        pytest.param(ALL, (0,), "write", id="what no node serves"),
+        pytest.param((), (), "write", id="what once worked"),
+    ],
+)
+def test_a_failure_is_named_for_its_broadest_need(
+    read_before: tuple[int, ...], read_after: tuple[int, ...], kind: str
+) -> None:
+    story = Story()
+    story.calls(WRITE, OK)
+    story.calls(READ, OK, at=read_before)
+    story.heal()
+    story.calls(READ, OK, at=read_after)
+    story.calls(READ, REFUSED, times=3)
+    story.fail_beyond_deadline(WRITE)
+    story.calls(READ, REFUSED)
+    assert story.failure().kind == kind
+    unproven = story.unproven_failure()
+    assert unproven is not None
+    assert (unproven.kind, unproven.timeout_ns) == (kind, 0)

@@ -10,6 +10,7 @@ from itertools import count, pairwise, product
 import pytest
 
 from hearsay.base.units import MS, SECOND, Nanos
+from hearsay.driver.ending.recovery_calls import RECONNECT_FAILURES
 from hearsay.driver.run_state import RETRY_INTERVAL, Phase
 from hearsay.histories.calls.call import Call, Read, Write
 from hearsay.histories.cluster.event import NotRecovered
@@ -234,3 +235,17 @@ def test_a_lone_worker_soon_finds_the_new_leader() -> None:
 def test_the_nodes_take_turns_only_in_the_second_half_of_the_time() -> None:
     first, second, third, *_ = calls_in(short_run().run(), Phase.RECOVERING)
     assert first.time == second.time == third.time
+
+
+def test_a_node_that_refuses_is_asked_at_intervals_and_once_gets_a_new_client() -> None:
+    def behave(request: Request) -> Reply:
+        is_hit = request.node == 0 and run.driver.phase is Phase.RECOVERING
+        return REFUSES if is_hit and request.now < HALFWAY else Reply(100 * MS)
+
+    run = short_run(behave)
+    calls = [call for call in calls_in(run.run(), Phase.RECOVERING) if call.process % 3 == 0]
+    refused = [call for call in calls if call.time < HALFWAY]
+    pauses = {after.time - before.time for before, after in pairwise(refused)}
+    assert pauses == {MS + RETRY_INTERVAL}
+    by_process = Counter(call.process for call in refused)
+    assert list(by_process.values()) == [RECONNECT_FAILURES, len(refused) - RECONNECT_FAILURES]
