@@ -153,7 +153,9 @@ def _campaign(session: nox.Session) -> None:
     # After a signal, session.run() would give the campaign no time to write its summary.
     with subprocess.Popen(command) as process:  # noqa: S603  The user's own arguments.
         numbers = (signal.SIGINT, signal.SIGTERM)
-        before = {each: signal.signal(each, lambda *_: process.terminate()) for each in numbers}
+        before = {
+            number: signal.signal(number, lambda *_: process.terminate()) for number in numbers
+        }
     for number, handler in before.items():
         signal.signal(number, handler)
     if process.returncode:
@@ -201,8 +203,10 @@ def mutation(session: nox.Session) -> None:
     """
     _pip_install(session, "test")
     _apt_install(session, *TEST_PACKAGES)
-    others = [each for each in session.posargs if not each.startswith(PRODUCT)]
-    targets = [each for each in session.posargs if each.startswith(PRODUCT)] or DECIDING_VERDICTS
+    others = [argument for argument in session.posargs if not argument.startswith(PRODUCT)]
+    targets = [
+        argument for argument in session.posargs if argument.startswith(PRODUCT)
+    ] or DECIDING_VERDICTS
     options = ("-q", "--tb=no", "-p", "tests.mutation.plugin")
     arguments = (*options, *(f"--mutate={target}" for target in targets), *others)
     session.run(PYTHON, "-m", "pytest", *arguments, env={"HYPOTHESIS_PROFILE": "mutation"})

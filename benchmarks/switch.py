@@ -57,7 +57,7 @@ def main(
     table = Table("", *WAYS)
     for index, name in enumerate(("answers a second", "ms of the command outside the run")):
         medians = [statistics.median(run[way][index] for run in runs) for way in WAYS]
-        table.add_row(name, *(f"{each:,.0f} ({each / medians[0]:.2f})" for each in medians))
+        table.add_row(name, *(f"{median:,.0f} ({median / medians[0]:.2f})" for median in medians))
     Console().print(table)
 
 

@@ -385,8 +385,10 @@ def measure_recorded(manifest: Path) -> Iterator[Measured]:
             assert type(verdict).__name__.lower() == expected
         if warm:
             seconds["all"] = list(chain.from_iterable(seconds.values()))
-            for expected, each in seconds.items():
-                yield Measured(f"recorded, {expected}", len(each), sum(each), _mean(each))
+            for expected, durations in seconds.items():
+                yield Measured(
+                    f"recorded, {expected}", len(durations), sum(durations), _mean(durations)
+                )
 
 
 def _mean(seconds: Sequence[float]) -> str:

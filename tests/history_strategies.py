@@ -202,8 +202,8 @@ def histories(
     spans = draw(_spans(ops_max=ops_max, processes_max=processes_max))
     requested = [draw(of_op) for _ in spans]
     answers = [
-        LOST if span.lost else draw(_definite(each))
-        for span, each in zip(spans, requested, strict=True)
+        LOST if span.lost else draw(_definite(request))
+        for span, request in zip(spans, requested, strict=True)
     ]
     return _history(spans, requested, answers)
 
@@ -265,7 +265,7 @@ def _spans(*, ops_max: int, processes_max: int) -> st.SearchStrategy[list[_Span]
         st.sampled_from((False, False, False, False, True)),
     )
     return st.lists(sampled, max_size=ops_max).map(
-        lambda each: _arranged(each, processes_max=processes_max)
+        lambda samples: _arranged(samples, processes_max=processes_max)
     )
 
 

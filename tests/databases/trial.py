@@ -133,7 +133,7 @@ def first_shown(
             continue
         verdict = json.loads(text)
         if verdict["verdict"] == "invalid" and re.search(found, text):
-            every = [one for each in verdict["checkers"] for one in each.get("anomalies", ())]
+            every = [one for checker in verdict["checkers"] for one in checker.get("anomalies", ())]
             matching = [one for one in every if re.search(found, json.dumps(one))] or every
             known = [at for one in matching if (at := one.get("until") or one.get("at"))]
             times.append(math.ceil(min(known, default=0) / 1e9))

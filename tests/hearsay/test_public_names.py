@@ -32,9 +32,10 @@ def test_every_public_class_and_function_has_a_docstring_of_its_own() -> None:
     public = [getattr(module, name) for module in (hearsay, generators) for name in module.__all__]
     # A dataclass without a docstring gets its signature as one.
     bare = [
-        each.__name__
-        for each in public
-        if callable(each) and (not each.__doc__ or each.__doc__.startswith(f"{each.__name__}("))
+        exported.__name__
+        for exported in public
+        if callable(exported)
+        and (not exported.__doc__ or exported.__doc__.startswith(f"{exported.__name__}("))
     ]
     assert bare == []
 

@@ -65,7 +65,7 @@ def test_the_verdict_does_not_depend_on_the_kind_of_values(disguise: str) -> Non
             values = {*VALUE_FIELDS, "values"}
             return type(part)(**{k: disguised(v, is_value=k in values) for k, v in named})
         if isinstance(part, tuple):
-            return tuple(disguised(each, is_value=is_value) for each in part)
+            return tuple(disguised(item, is_value=is_value) for item in part)
         return freeze(DISGUISES[disguise](part)) if is_value and type(part) is int else part
 
     for path in (path for path in FILES if path.parent.name in OPAQUE):
@@ -101,7 +101,7 @@ def events_of(history: History) -> list[Event]:
         moments.append((op.invoked, 0, invoked))
         ended = op.completed
         if ended == FOREVER:
-            ended = max(op.invoked, *(each.invoked for each in history.ops))
+            ended = max(op.invoked, *(other.invoked for other in history.ops))
         completed = Completed(time=ended, op=op.index, process=op.process, outcome=op.outcome)
         moments.append((ended, 1, completed))
     return [event for *_, event in sorted(moments, key=lambda moment: moment[:2])]

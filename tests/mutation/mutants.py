@@ -134,7 +134,7 @@ def _nested_codes(code: CodeType) -> Iterator[CodeType]:
 
 def _edits(tree: ast.AST) -> Iterator[_Edit]:
     for function in _outermost_functions(tree):
-        if any(ast.unparse(each) in _JIT_DECORATORS for each in function.decorator_list):
+        if any(ast.unparse(decorator) in _JIT_DECORATORS for decorator in function.decorator_list):
             continue
         for top in function.body:
             for statement, old in _parts(top, top):

@@ -39,21 +39,23 @@ def test_hash_is_called_only_to_define_a_hash() -> None:
     assert callers == MAY_CALL_HASH
 
 
-def _is_named_it(node: ast.AST) -> bool:
+def _is_named_it_or_each(node: ast.AST) -> bool:
     match node:
-        case ast.Name(id="it") | ast.arg(arg="it"):
+        case ast.Name(id="it" | "each") | ast.arg(arg="it" | "each"):
             return True
         case _:
             return False
 
 
-def test_no_variable_is_named_it() -> None:
-    binding = re.compile(r"\b(for|lambda|as)\b[\w, ()*]* it\b[,:)]|\bit (in|:?=) |[(,] ?it: ")
+def test_no_variable_is_named_it_or_each() -> None:
+    binding = re.compile(
+        r"\b(for|lambda|as)\b[\w, ()*]* (it|each)\b[,:)]|\b(it|each) (in|:?=) |[(,] ?(it|each): "
+    )
     assert [
         relative(path)
         for path in python_files()
         if binding.search(path.read_text(encoding="utf-8"))  # Parsing all files takes seconds.
-        if any(map(_is_named_it, ast.walk(parsed(path))))
+        if any(map(_is_named_it_or_each, ast.walk(parsed(path))))
     ] == []
 
 

@@ -66,13 +66,15 @@ def checked(workload: str, *lines: str) -> Verdict:
     parsed = parse_history("\n".join(lines))
     ops = tuple(replace_fields(op, node=f"n{op.process % 10}") for op in parsed.ops)
     history = replace(parsed, ops=ops, last_reads_from=Nanos(100))
-    checkers = [each for each in resolve(options_of(workload)).checkers if each.name != "vacuity"]
-    return combine(run_checker(each, history, Budget()) for each in checkers)
+    checkers = [
+        checker for checker in resolve(options_of(workload)).checkers if checker.name != "vacuity"
+    ]
+    return combine(run_checker(checker, history, Budget()) for checker in checkers)
 
 
 def kinds(verdict: Verdict) -> list[str]:
     assert isinstance(verdict, Valid | Invalid), verdict
-    return [each.kind for each in verdict.anomalies] if isinstance(verdict, Invalid) else []
+    return [anomaly.kind for anomaly in verdict.anomalies] if isinstance(verdict, Invalid) else []
 
 
 @pytest.mark.parametrize("ending", ["ok [0, 1]", "unknown (lost) [0, ?]"])

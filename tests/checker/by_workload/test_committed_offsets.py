@@ -67,7 +67,7 @@ def test_wrong_offset_is_named_with_its_evidence(
 ) -> None:
     verdict = check(steps)
     assert isinstance(verdict, Invalid)
-    assert [(each.kind, each.evidence) for each in verdict.anomalies] == [(kind, evidence)]
+    assert [(anomaly.kind, anomaly.evidence) for anomaly in verdict.anomalies] == [(kind, evidence)]
 
 
 LEGAL = {

@@ -168,7 +168,7 @@ def test_a_sum_is_possible_exactly_if_some_choice_of_changes_gives_it(seed: int)
     changes = [scale * rng.randint(-9, 9) for _ in range(rng.randint(0, 7))]
     sums = {0}
     for by in changes:
-        sums |= {each + by for each in sums}
+        sums |= {total + by for total in sums}
     text = "0: increment c 3\n" + "".join(f"{{open {by}}}\n" for by in changes)
     for value in {*sums, *(scale * number for number in range(-20, 20))}:
         verdict = checked(CounterChecker(), f"{text}0: read c -> {value + 3}")

@@ -75,7 +75,7 @@ def test_two_faults_on_one_leader_are_one_attempt() -> None:
     cut, healed = fault("partition:isolate", "n0", cuts="01 10 02 20")
     paused, resumed = fault("pause", "n0", span=(3, 11), number=1)
     attempts = attempts_in([cut, paused, replace(resumed, successor="n1"), healed])
-    assert [(each.kind, each.has_failed_over) for each in attempts] == [("pause", True)]
+    assert [(attempt.kind, attempt.has_failed_over) for attempt in attempts] == [("pause", True)]
 
 
 @pytest.mark.parametrize(

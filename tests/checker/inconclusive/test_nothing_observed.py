@@ -133,7 +133,9 @@ def test_without_an_observation_nothing_is_valid(name: str, kind: str) -> None:
     # Only a successful compare-and-set or lock acquisition is always an observation.
     assert len(exchanges) >= len(CALLS) - 2
     empty = checked(CHECKERS[name], [])
-    known = [each for each in exchanges if checked(CHECKERS[name], [each, each]) != empty]
+    known = [
+        exchange for exchange in exchanges if checked(CHECKERS[name], [exchange, exchange]) != empty
+    ]
     for blind in (*([exchange] for exchange in exchanges), known):
         assert not isinstance(checked(CHECKERS[name], blind), Valid), (
             f"{name} counts answers that tell nothing; ask observes (calls/call.py): {blind}"

@@ -79,7 +79,7 @@ def correct_history(rng: random.Random, shape: Shape, subject: Subject) -> Histo
     fresh, state = _elements(rng, shape), subject.model.initial
     finished: dict[int, tuple[Call, Outcome]] = {}
     order = [(attempt.takes_effect, number) for number, attempt in enumerate(attempts)]
-    order.sort(key=lambda each: (each[0] is None, each))
+    order.sort(key=lambda pair: (pair[0] is None, pair))
     for _, number in order:
         attempt = attempts[number]
         call = subject.choose(rng, state, fresh, attempt.process)

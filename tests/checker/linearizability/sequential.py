@@ -98,7 +98,7 @@ def _run_set(state: State, call: Call) -> tuple[Answer, State] | None:
         case Add(element=element):
             return (), tuple(sorted({*state, element}))  # type: ignore[type-var]
         case Remove(element=element):
-            return (element in state,), tuple(each for each in state if each != element)
+            return (element in state,), tuple(member for member in state if member != element)
         case Contains(element=element):
             return (element in state,), state
         case _:

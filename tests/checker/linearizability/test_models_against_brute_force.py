@@ -117,7 +117,7 @@ def require_minimal(history: History, model: Model[Any], part: tuple[Op, ...]) -
     for position in range(len(part)):
         gone = {position}
         while True:
-            more = {at for at, each in enumerate(needed) if at not in gone and gone & set(each)}
+            more = {at for at, needs in enumerate(needed) if at not in gone and gone & set(needs)}
             if not more:
                 break
             gone |= more

@@ -95,7 +95,7 @@ def test_items_that_come_and_go_at_random_times_are_always_decided(
             put_at = rng.randrange(20)
             calls.append((put_at, Enqueue("q", item), Ok()))
             calls.append((put_at + rng.randrange(20), Dequeue("q"), Ok(item)))
-        calls.sort(key=lambda each: each[0])
+        calls.sort(key=lambda timed_call: timed_call[0])
         history = History.of(
             op_of(index, index, call, outcome, (at, at + rng.randrange(8)))
             for index, (at, call, outcome) in enumerate(calls)

@@ -433,7 +433,7 @@ def test_a_leader_counts_if_it_leads_in_the_second_half_of_the_limit(
     assert bool(kinds(narrative, ())) == is_leaderless
 
 
-def test_a_time_without_a_majority_does_not_excuse_the_time_after_it() -> None:
+def test_a_time_without_a_majority_does_not_explain_the_time_after_it() -> None:
     narrative = quiet()
     narrative["n0"].append(Stopped(at=200, reason="killed"))
     assert kinds(narrative, fault("kill", ("n0", "n1"), 200, 400)) == {"no leader"}
@@ -446,7 +446,7 @@ def test_a_leader_that_dies_was_not_deposed() -> None:
 
 
 @pytest.mark.parametrize(("may_resign", "needless"), [(False, [300, 500]), (True, [500])])
-def test_only_a_resignation_that_the_limits_allow_is_excused(
+def test_only_a_resignation_that_the_limits_allow_is_tolerated(
     needless: list[int], *, may_resign: bool
 ) -> None:
     narrative = quiet()
@@ -461,7 +461,7 @@ def test_only_a_resignation_that_the_limits_allow_is_excused(
 
 
 @pytest.mark.parametrize("end", [Stopped(at=200, reason=""), TermAdopted(at=200, term=2)])
-def test_a_leadership_that_a_fault_ended_does_not_excuse_the_next_one(end: NodeEvent) -> None:
+def test_a_leadership_that_a_fault_ended_does_not_explain_the_next_one(end: NodeEvent) -> None:
     narrative = quiet()
     narrative["n0"].append(end)
     narrative["n1"] += [RoleChanged(at=210, role="leader", term=2), TermAdopted(at=500, term=3)]

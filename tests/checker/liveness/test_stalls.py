@@ -392,7 +392,7 @@ def test_a_stall_that_nothing_forbids_is_not_even_inconclusive() -> None:
     assert isinstance(verdict_of(run), Valid)
 
 
-def test_a_failover_under_another_fault_does_not_excuse_a_smart_client_s_stall() -> None:
+def test_a_failover_under_another_fault_does_not_explain_a_smart_client_s_stall() -> None:
     began, ended = fault("kill", "n0", span=(0.5, 1), number=1)
     others = [began, replace(ended, successor="n2"), *fault("pause", "n0", span=(2, 9))]
     run = journal(others, lambda _: ("n0", 0, REFUSED))

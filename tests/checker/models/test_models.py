@@ -110,13 +110,13 @@ def first_refusal(name: str, initial: Scalar, script: Script) -> int | None:
     return None
 
 
-@pytest.mark.parametrize(("name", "initial", "script"), ALLOWED, ids=[each[0] for each in ALLOWED])
+@pytest.mark.parametrize(("name", "initial", "script"), ALLOWED, ids=[case[0] for case in ALLOWED])
 def test_model_allows_legal_histories(name: str, initial: Scalar, script: Script) -> None:
     assert first_refusal(name, initial, script) is None
 
 
 @pytest.mark.parametrize(
-    ("name", "initial", "script"), FORBIDDEN, ids=[each[0] for each in FORBIDDEN]
+    ("name", "initial", "script"), FORBIDDEN, ids=[case[0] for case in FORBIDDEN]
 )
 def test_model_forbids_illegal_histories(name: str, initial: Scalar, script: Script) -> None:
     assert first_refusal(name, initial, script) == len(script) - 1

@@ -63,7 +63,7 @@ def correct_history(rng: random.Random, shape: Shape) -> History:
         if attempt.takes_effect is not None
     )
     order = [number for _, number in effects]
-    order += [number for number, each in enumerate(attempts) if each.takes_effect is None]
+    order += [number for number, attempt in enumerate(attempts) if attempt.takes_effect is None]
     held: dict[str, Scalar] = {}
     used: dict[str, list[Scalar]] = {}
     finished: dict[int, tuple[Call, Outcome]] = {}

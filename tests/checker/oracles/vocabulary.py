@@ -71,7 +71,7 @@ _REGISTER: Final = Vocabulary(
     _register_answers,
 )
 
-_SUBSETS: Final = [tuple(each) for size in range(4) for each in permutations(range(3), size)]
+_SUBSETS: Final = [tuple(subset) for size in range(4) for subset in permutations(range(3), size)]
 
 
 def _collection_answers(call: Call) -> Sequence[tuple[Value, ...]]:
@@ -89,13 +89,13 @@ def _collection_answers(call: Call) -> Sequence[tuple[Value, ...]]:
 def _list_answers(call: Call) -> Sequence[tuple[Value, ...]]:
     if isinstance(call, Append):
         return [()]
-    return [(tuple(each),) for size in range(5) for each in product(range(2), repeat=size)]
+    return [(tuple(items),) for size in range(5) for items in product(range(2), repeat=size)]
 
 
 def _text_answers(call: Call) -> Sequence[tuple[Value, ...]]:
     if not isinstance(call, Read):
         return [()]
-    return [("".join(each),) for size in range(4) for each in product("ab", repeat=size)]
+    return [("".join(letters),) for size in range(4) for letters in product("ab", repeat=size)]
 
 
 def _queue(most: int) -> Vocabulary:
@@ -164,7 +164,7 @@ def _txn_answers(call: Call) -> Sequence[tuple[Value, ...]]:
     lists = any(isinstance(micro, Append) for micro in call.micro)
     some: list[Value] = [None, 0, 1]
     if lists or reads == len(call.micro):
-        some += [tuple(each) for size in (1, 2, 3) for each in product(range(2), repeat=size)]
+        some += [tuple(items) for size in (1, 2, 3) for items in product(range(2), repeat=size)]
     return list(product(some, repeat=reads))
 
 

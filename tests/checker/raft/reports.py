@@ -25,7 +25,7 @@ def describe_logs(logs: LogDiff | None) -> str:
     """Return both excerpts; "7/2" is entry 7 of term 2, and its command follows if it has one."""
 
     def describe_log(log: LogExcerpt) -> str:
-        entries = (f"{each.index}/{each.term} {each.command}".strip() for each in log.entries)
+        entries = (f"{entry.index}/{entry.term} {entry.command}".strip() for entry in log.entries)
         return f"{log.label}: [{' '.join(entries)}]"
 
     assert logs is not None

@@ -345,7 +345,11 @@ def explanations(*nodes: Script) -> list[str]:
     """Return the explanation of each anomaly; the verdict must not be inconclusive."""
     verdict = run_check(*nodes)
     assert not isinstance(verdict, Inconclusive), verdict
-    return [each.explanation for each in verdict.anomalies] if isinstance(verdict, Invalid) else []
+    return (
+        [anomaly.explanation for anomaly in verdict.anomalies]
+        if isinstance(verdict, Invalid)
+        else []
+    )
 
 
 def kinds(verdict: Verdict) -> set[str]:

@@ -195,7 +195,7 @@ def _witnesses(facts: Facts, writes: Sequence[Op]) -> Iterator[Op]:
     """Yield the operations of the proof that read a value which only one of ``writes`` wrote."""
     for write, op in product(writes, facts.evidence):
         for key in {step.key for step in steps_of(write.call)}:
-            seen = {each for answer in facts.reads([op], key) for each in elements(answer)}
+            seen = {element for answer in facts.reads([op], key) for element in elements(answer)}
             if any(list(facts.writers(key, value)) == [write] for value in seen):
                 yield op
 

@@ -150,7 +150,7 @@ def is_causal(history: History) -> bool | None:
     micro = (m for op in history.ops if isinstance(op.call, Txn) for m in op.call.micro)
     writes = Counter[tuple[str, Value]]((m.key, m.value) for m in micro if isinstance(m, Write))
     seen = (read for op in ops for read in dict.fromkeys(_seen_outside(op)))
-    sound = (sum(writer != _NOBODY for _, _, writer in each) for each in choices)
+    sound = (sum(writer != _NOBODY for _, _, writer in sources) for sources in choices)
     return None if any(writes[w] > count for w, count in zip(seen, sound, strict=True)) else False
 
 
@@ -397,7 +397,9 @@ def _commits(
         if any(_precedes(other, op, sessions, False) for other in left):
             continue
         for known in set(may_know(op, past)):
-            after = _installed(op, {key: each[-1][1] for key, each in past.versions.items()})
+            after = _installed(
+                op, {key: versions[-1][1] for key, versions in past.versions.items()}
+            )
             new = {
                 key: (*past.versions.get(key, ()), (op.index, after[key])) for key in _written(op)
             }

@@ -268,9 +268,9 @@ def _another(history: History, op: Op, position: int, rng: random.Random) -> Val
     key = [micro.key for micro in op.call.micro if isinstance(micro, Read)][position]
     written = [
         micro
-        for each in history.ops
-        if isinstance(each.call, Txn)
-        for micro in each.call.micro
+        for other in history.ops
+        if isinstance(other.call, Txn)
+        for micro in other.call.micro
         if not isinstance(micro, Read) and micro.key == key
     ]
     elements = [m.element for m in written if isinstance(m, Append)]

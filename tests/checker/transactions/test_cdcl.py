@@ -20,7 +20,7 @@ def is_solved(forbidden: list[set[int]]) -> bool:
 
     def impose(literal: int) -> list[int]:
         asserted.append(literal)
-        return next((sorted(each) for each in forbidden if each <= set(asserted)), [])
+        return next((sorted(banned) for banned in forbidden if banned <= set(asserted)), [])
 
     while True:
         if conflict := clauses.propagate(impose):
@@ -28,8 +28,10 @@ def is_solved(forbidden: list[set[int]]) -> bool:
             assignments.append(set(asserted))
             if not clauses.learn(conflict):
                 return False
-            asserted[:] = [each for each in asserted if clauses.is_true[each]]
-        elif free := [each for each in literals if not any(clauses.is_true[each : each + 2])]:
+            asserted[:] = [literal for literal in asserted if clauses.is_true[literal]]
+        elif free := [
+            literal for literal in literals if not any(clauses.is_true[literal : literal + 2])
+        ]:
             clauses.decide(free[0])
         else:
             assert len(asserted) == STATEMENTS
@@ -44,7 +46,7 @@ def test_learning_finds_a_solution_exactly_if_there_is_one(depth: int) -> None:
         forbidden = [
             {2 * n + rng.randrange(2) for n in rng.sample(range(STATEMENTS), 3)} for _ in range(44)
         ]
-        expected = any(not any(map(each.issuperset, forbidden)) for each in assignments)
+        expected = any(not any(map(assignment.issuperset, forbidden)) for assignment in assignments)
         assert is_solved(forbidden) == expected, seed
         answers[expected] += 1
     assert min(answers[True], answers[False]) > 10 * depth

@@ -196,7 +196,7 @@ def kinds(text: str, workload: str) -> set[str]:
 def test_a_headline_names_processes_and_keys(kind: str, headline: str) -> None:
     verdict = check(parse_history(LISTS[kind]), assumed=SEQUENTIAL)
     assert isinstance(verdict, Invalid)
-    assert headline in [each.headline for each in verdict.anomalies if each.kind == kind]
+    assert headline in [anomaly.headline for anomaly in verdict.anomalies if anomaly.kind == kind]
 
 
 @pytest.mark.parametrize("kind", LISTS)

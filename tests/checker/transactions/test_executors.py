@@ -128,4 +128,4 @@ def test_lost_appends_are_found_although_everybody_agrees_on_the_rest() -> None:
 )
 def test_a_database_shows_the_anomaly_it_was_made_with(database: type[Database], kind: str) -> None:
     runs = (checked(run(database, random.Random(seed), SHAPE), lists=True) for seed in SEEDS)
-    assert any(finding.kind == kind for each in runs for finding in each.findings)
+    assert any(finding.kind == kind for result in runs for finding in result.findings)

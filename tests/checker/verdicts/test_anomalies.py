@@ -14,7 +14,7 @@ from hearsay.checker.verdicts.anomalies import (
 from hearsay.checker.verdicts.verdict import Anomaly
 
 
-@pytest.mark.parametrize("kind", [*RULES_OUT, *(each.kind for each in Invariant)])
+@pytest.mark.parametrize("kind", [*RULES_OUT, *(invariant.kind for invariant in Invariant)])
 def test_every_anomaly_of_transactions_and_every_invariant_has_its_rule_in_words(kind: str) -> None:
     assert rule_broken_by(kind), "say in checker/verdicts/anomalies.py which rule this breaks"
 

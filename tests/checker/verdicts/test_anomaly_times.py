@@ -14,7 +14,7 @@ HISTORY = parse_history(
 def moments(*anomalies: Anomaly) -> list[int | None]:
     dated = with_anomaly_times(Invalid(anomalies), HISTORY)
     assert isinstance(dated, Invalid)
-    return [each.at for each in dated.anomalies]
+    return [anomaly.at for anomaly in dated.anomalies]
 
 
 def anomaly(*evidence: int, at: int | None = None, culprit: int | None = None) -> Anomaly:

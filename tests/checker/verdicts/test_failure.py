@@ -226,7 +226,7 @@ def test_a_folded_violation_of_linearizability_is_named_by_its_symptom() -> None
         replace(found("crash", Severity.NODE_TROUBLE, 8), symptom="exit-1"),
     )
     failure = told(
-        Invalid((LOSS, AUDIT, *(replace(each, explanation=str(each.at)) for each in others)))
+        Invalid((LOSS, AUDIT, *(replace(other, explanation=str(other.at)) for other in others)))
     )
     assert failure.summary_of_rest.endswith("that step: stale read; not linearizable; crash")
 

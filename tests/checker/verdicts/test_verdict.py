@@ -83,7 +83,7 @@ def test_combined_anomalies_are_in_the_order_in_which_they_became_visible() -> N
     )
     whole = combine([clients, nodes, Invalid((anomaly("early", 3, 0),))])
     assert isinstance(whole, Invalid)
-    assert [each.kind for each in whole.anomalies] == [
+    assert [anomaly.kind for anomaly in whole.anomalies] == [
         "early",
         "cause",
         "effect",

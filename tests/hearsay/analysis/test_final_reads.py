@@ -68,7 +68,7 @@ ONE_LOST = "1 of 2 acknowledged additions lost"
         ("", "ok", "[1 2]", "[1]", ONE_LOST),
     ],
 )
-def test_overlapping_final_reads_do_not_excuse_each_other(
+def test_overlapping_final_reads_do_not_cover_for_each_other(
     tmp_path: Path,
     workload: str,
     *,
@@ -373,7 +373,7 @@ def test_the_verdict_counts_the_written_keys_that_were_not_read_at_the_end() -> 
     assert verdict.note.endswith("left out: 1 written key without a final read")
 
 
-def test_an_export_marks_the_final_reads_so_that_none_excuses_another(tmp_path: Path) -> None:
+def test_an_export_marks_the_final_reads_so_that_none_covers_for_another(tmp_path: Path) -> None:
     history = parse_history(
         "0: add s 1 [0, 1]\n0: add s 2 [2, 3]\n1: read s -> [1] [4, 7]\n2: read s -> [1, 2] [5, 6]"
     )

@@ -36,7 +36,7 @@ def test_every_stock_checker_says_what_it_guarantees() -> None:
     for workload in WORKLOADS.values():
         first, *others = all_checkers(workload)
         assert first.guarantee
-        assert not any("found no violation" in each.guarantee for each in (first, *others))
+        assert not any("found no violation" in checker.guarantee for checker in (first, *others))
 
 
 @pytest.mark.parametrize(

@@ -43,11 +43,14 @@ def verdict_of(history: History, **options: Any) -> Verdict:
     spec = check_spec_of(CheckOptions(**options))
     begun = spec.add_initial_state(history)
     return combine(
-        run_checker(spec.wrap_for_unknown_initial(each), begun, Budget()) for each in spec.checkers
+        run_checker(spec.wrap_for_unknown_initial(checker), begun, Budget())
+        for checker in spec.checkers
     )
 
 
-@pytest.mark.parametrize("condition", ["linearizable", *(each.value for each in Condition)])
+@pytest.mark.parametrize(
+    "condition", ["linearizable", *(condition.value for condition in Condition)]
+)
 def test_the_initial_value_does_not_come_back(condition: str) -> None:
     first = ("0: read x -> 0", "0: read x -> 0", "1: write x 1", "1: read x -> 1")
     requested = {"model": "register", "consistency_models": (condition,)}
@@ -116,7 +119,7 @@ def test_results_name_only_operations_of_the_history() -> None:
 
 
 def lists_of(elements: Sequence[Any], longest: int) -> list[Value]:
-    return [each for size in range(1, longest + 1) for each in product(elements, repeat=size)]
+    return [items for size in range(1, longest + 1) for items in product(elements, repeat=size)]
 
 
 BEGINNINGS: dict[str, Sequence[Value]] = {
@@ -125,7 +128,7 @@ BEGINNINGS: dict[str, Sequence[Value]] = {
     "counter": range(-8, 12),
     "list-append": lists_of((0, 1), 3),
     "kv": ("a", "b", "aa", "ab", "ba", "bb"),
-    "set": [each for size in (1, 2, 3) for each in combinations(range(3), size)],
+    "set": [subset for size in (1, 2, 3) for subset in combinations(range(3), size)],
     "versioned-kv": [(value, version) for value in (0, 1) for version in (1, 2, 3, 4)],
     **dict.fromkeys(("mutex", "owned-mutex", "fenced-mutex", "reentrant-mutex"), ("a", "b", 0, 1)),
     **dict.fromkeys(("queue", "stack", "priority-queue"), lists_of((0, 1, 2), 2)),
@@ -162,7 +165,7 @@ def test_an_unknown_initial_state_is_checked_like_trying_them_all(
         verdict = AnyInitialStateChecker(
             LinearizabilityChecker(model), functions, run_checker
         ).check(history, Budget())
-        if any(is_linearizable(history.ops, begun_as(model, each)) for each in begun):
+        if any(is_linearizable(history.ops, begun_as(model, candidate)) for candidate in begun):
             assert not isinstance(verdict, Invalid), print_history(history)
         if isinstance(verdict, Inconclusive) and name not in NEVER_REFUTED:
             assert "there were no answers" in verdict.detail, print_history(history)
@@ -173,7 +176,7 @@ def test_an_unknown_initial_state_is_checked_like_trying_them_all(
                 Invalid,
             ):
                 assert not any(
-                    isinstance(sequential.check(each, Budget()), Valid) for each in begun
+                    isinstance(sequential.check(candidate, Budget()), Valid) for candidate in begun
                 )
     assert refuted or name in NEVER_REFUTED
 
@@ -190,7 +193,7 @@ def test_an_unknown_initial_state_is_checked_like_trying_them_all(
         ("causal", ("read x -> 7", "write x 1"), "read x -> 1", "read x -> 7"),
     ],
 )
-def test_an_unknown_initial_state_excuses_no_loss(
+def test_an_unknown_initial_state_explains_no_loss(
     workload: str, first: tuple[str, ...], right: str, wrong: str
 ) -> None:
     for last, expected in ((right, Valid), (wrong, Invalid)):

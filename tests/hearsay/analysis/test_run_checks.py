@@ -127,7 +127,7 @@ def test_only_a_stall_in_the_progress_of_a_run_is_dated(
 
 
 @pytest.mark.parametrize(("op", "result"), [(0, Invalid), (1, Inconclusive)])
-def test_a_call_that_hearsay_has_spoilt_does_not_count_against_a_limit(
+def test_a_call_that_hearsay_has_disturbed_does_not_count_against_a_limit(
     op: int, result: type
 ) -> None:
     evidence = Evidence(

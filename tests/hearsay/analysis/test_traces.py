@@ -63,7 +63,7 @@ def traces_after(directory: Path, fault: str, n1_boots_at: int = 5) -> NodeTrace
         ("a fault of the user", True, True),
     ],
 )
-def test_a_fault_excuses_only_its_node_and_only_for_its_effects(
+def test_a_fault_explains_only_its_own_effects_on_its_own_node(
     tmp_path: Path, fault: str, *, may_forget: bool, keeps_time: bool
 ) -> None:
     traces = traces_after(tmp_path, fault)

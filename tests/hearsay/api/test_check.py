@@ -56,8 +56,8 @@ def test_every_shape_of_history_gives_the_same_evidence(tmp_path: Path) -> None:
     history = parse_history(STALE)
     (file := tmp_path / "stale.txt").write_text(STALE)
     entries = [
-        {"process": 0, "type": kind, "f": each["f"], "value": each["value"]}
-        for each in stale()
+        {"process": 0, "type": kind, "f": op["f"], "value": op["value"]}
+        for op in stale()
         for kind in ("invoke", "ok")
     ]
     calls = [
@@ -168,8 +168,8 @@ def test_bytes_lists_and_dicts_are_values(old: object, new: object) -> None:
     ],
 )
 def test_times_are_seconds_or_nanoseconds(at: Any) -> None:
-    ops = [{**each, "start": at(each["start"]), "end": at(each["end"])} for each in stale()]
-    assert [each.invoked for each in check(ops).history.ops] == [0, 2 * 10**9, 4 * 10**9]
+    ops = [{**op, "start": at(op["start"]), "end": at(op["end"])} for op in stale()]
+    assert [op.invoked for op in check(ops).history.ops] == [0, 2 * 10**9, 4 * 10**9]
 
 
 @pytest.mark.parametrize(
@@ -184,7 +184,7 @@ def test_times_are_seconds_or_nanoseconds(at: Any) -> None:
     ],
 )
 def test_write_of_unknown_outcome_may_take_effect_late(unknown: dict[str, object]) -> None:
-    first, second, read = ({**each, "process": 0} for each in stale())
+    first, second, read = ({**op, "process": 0} for op in stale())
     late = op("read", 2, 6, 7, process=0)
     assert check([first, second | unknown, read, late])
     assert check([first, second, read, late]).word == "invalid"
@@ -257,9 +257,9 @@ class Stock(Model[int]):
 
 
 def greedy(history: History) -> Iterator[Anomaly]:
-    for each in history:
-        if isinstance(each.call, Take) and each.call.amount > 2 and each.outcome == Ok(True):
-            yield Anomaly("greed", "somebody took too much", ops=[each])
+    for op in history:
+        if isinstance(op.call, Take) and op.call.amount > 2 and op.outcome == Ok(True):
+            yield Anomaly("greed", "somebody took too much", ops=[op])
 
 
 def test_model_is_a_class_an_instance_or_an_import_path() -> None:

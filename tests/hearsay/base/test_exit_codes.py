@@ -39,8 +39,8 @@ def test_no_code_at_all_is_unknown() -> None:
 
 
 def test_one_invalid_among_unknowns_makes_the_whole_invalid() -> None:
-    each: list[Verdict] = [valid(), INVALID, UNKNOWN]
-    for verdicts in itertools.permutations(each):
+    mixed: list[Verdict] = [valid(), INVALID, UNKNOWN]
+    for verdicts in itertools.permutations(mixed):
         assert combine(verdicts) == INVALID
 
 

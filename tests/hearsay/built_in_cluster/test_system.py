@@ -56,10 +56,10 @@ async def test_busy_processes_share_a_connection_but_do_not_inherit_it(
             )
             await cluster.setup([node])
             first, second = (cluster.connect(replace(node, process=process)) for process in (0, 1))
-            outcomes = [await each.call(Write("x", 1)) for each in (first, second)]
+            outcomes = [await client.call(Write("x", 1)) for client in (first, second)]
             await first.close()
             successor = cluster.connect(replace(node, process=2))
-            outcomes += [await each.call(Write("x", 2)) for each in (second, successor)]
+            outcomes += [await client.call(Write("x", 2)) for client in (second, successor)]
             await second.close()
             await successor.close()
             await cluster.teardown([node])

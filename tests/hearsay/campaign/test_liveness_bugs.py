@@ -112,7 +112,7 @@ def test_a_run_that_takes_too_long_is_interrupted_and_checked(
 
 
 @pytest.mark.parametrize("faults", [KILL_ONE, KILL_ALL])
-def test_a_known_crash_excuses_its_consequences_and_nothing_else(
+def test_a_known_crash_explains_its_consequences_and_nothing_else(
     tmp_path: Path, faults: str
 ) -> None:
     (group,) = campaign(tmp_path, f"{faults} --set flaw=bad-log").groups

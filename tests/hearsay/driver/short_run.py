@@ -68,7 +68,7 @@ def phases_of(run: Run) -> list[Phase]:
 
 def calls_in(run: Run, phase: Phase) -> list[Invoked]:
     """Return the calls that began in ``phase``, each time that the run was in it."""
-    names = {each.value for each in Phase}
+    names = {phase.value for phase in Phase}
     current, calls = "", []
     for event in run.events:
         if isinstance(event, Note) and event.text in names:
@@ -80,7 +80,7 @@ def calls_in(run: Run, phase: Phase) -> list[Invoked]:
 
 def duration_of(run: Run, phase: Phase) -> int:
     """Return how long ``phase`` lasted, the last time that the run was in it."""
-    names = {each.value for each in Phase}
+    names = {phase.value for phase in Phase}
     notes = [note for note in events_of(run, Note) if note.text in names]
     index = max(index for index, note in enumerate(notes) if note.text == phase.value)
     return notes[index + 1].time - notes[index].time

@@ -492,7 +492,7 @@ def test_a_line_that_must_not_be_in_a_log_fails_the_run() -> None:
     run.run()
     verdict = check_liveness(run.events, {})
     assert isinstance(verdict, Invalid)
-    (anomaly,) = (each for each in verdict.anomalies if each.kind == "log alarm")
+    (anomaly,) = (anomaly for anomaly in verdict.anomalies if anomaly.kind == "log alarm")
     assert anomaly.explanation == "n1 logged a forbidden line at or before 1.000 s: panic: no"
     assert anomaly.nodes == ("n1",)
 

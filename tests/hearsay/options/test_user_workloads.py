@@ -220,7 +220,7 @@ def test_answer_in_a_tuple_ends_the_run_with_its_spelling() -> None:
 @pytest.mark.usefixtures("file")
 def test_workloads_of_a_system_print_their_calls() -> None:
     listed = json.loads(command("list", "workloads", "--system", "tickets.py", "--json")[1])
-    assert [each["name"] for each in listed] == ["queue", "log", "cas-register"]
+    assert [workload["name"] for workload in listed] == ["queue", "log", "cas-register"]
     assert listed[0]["calls"] == [{"call": "Draw()", "answer": "Ok(int)"}]
 
 
@@ -314,7 +314,7 @@ def test_anomaly_cuts_the_time_of_the_other_checkers(finds: bool) -> None:
 def test_anomaly_has_its_operations_as_evidence() -> None:
     verdict = verdict_of(lambda history: [Anomaly("odd", "it is odd", ops=history)])
     assert isinstance(verdict, Invalid)
-    assert [(each.kind, each.evidence) for each in verdict.anomalies] == [("odd", (0,))]
+    assert [(anomaly.kind, anomaly.evidence) for anomaly in verdict.anomalies] == [("odd", (0,))]
 
 
 @pytest.mark.parametrize(
@@ -341,7 +341,7 @@ def test_no_checker_hides_the_verdict_of_another() -> None:
     def answers(_: History) -> list[Anomaly]:
         return []
 
-    names = [each.name for each in all_checkers(own(checkers=(answers, answers)))]
+    names = [checker.name for checker in all_checkers(own(checkers=(answers, answers)))]
     assert names == ["answers-2", "answers-3", "vacuity"]
 
 

@@ -66,7 +66,10 @@ def test_observations_show_when_a_crash_really_came() -> None:
     seen: list[Observation] = [Up(Nanos(at), "n0") for at in (1, 18, 48)]
     seen += [Down(Nanos(at), "n0") for at in (9, 41, 71)]
     down = [[9, 18, "kill"], [41, 48, "crash"], [71, 100, "exit status 3"]]
-    assert outages(timeline_of(sorted(seen, key=lambda each: each.time))) == [down, []]
+    assert outages(timeline_of(sorted(seen, key=lambda observation: observation.time))) == [
+        down,
+        [],
+    ]
 
 
 def test_without_a_role_in_its_status_a_node_leads_when_the_system_names_it() -> None:

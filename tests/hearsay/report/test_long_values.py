@@ -29,11 +29,11 @@ def _read(elements: list[int], at: int = 700) -> str:
 
 
 def _without(*gone: int) -> list[int]:
-    return [each for each in ALL if each not in gone]
+    return [element for element in ALL if element not in gone]
 
 
 def _history(verb: str, lines: tuple[str, ...]) -> History:
-    added = (f"0: {verb} k {each} [{2 * each}, {2 * each + 1}]" for each in ALL)
+    added = (f"0: {verb} k {element} [{2 * element}, {2 * element + 1}]" for element in ALL)
     return parse_history("\n".join((*added, *lines)))
 
 
@@ -91,14 +91,16 @@ def test_a_wrong_short_read_is_blamed_before_a_later_long_one() -> None:
 def test_transactions_that_disagree_on_a_long_list_are_shown_where_they_do() -> None:
     verdict = check_transactions(_history("append", (_read(ALL), _read(SWAPPED, 800))))
     assert isinstance(verdict, Invalid)
-    (anomaly,) = (each for each in verdict.anomalies if each.kind == "incompatible-order")
+    (anomaly,) = (anomaly for anomaly in verdict.anomalies if anomaly.kind == "incompatible-order")
     assert anomaly.explanation.endswith("position 11, with 111 and 110")
     assert "109 111 110" in anomaly.details[0]
     assert "109 110 111" in anomaly.details[1]
 
 
 def test_a_log_is_shown_around_the_entry_in_which_two_reads_differ() -> None:
-    batches = (f"0: txn {{ append k {each} }} [{2 * each}, {2 * each + 1}]" for each in ALL)
+    batches = (
+        f"0: txn {{ append k {element} }} [{2 * element}, {2 * element + 1}]" for element in ALL
+    )
     history = parse_history("\n".join((*batches, _read([0, *ALL]), _read([0, *SWAPPED], 800))))
     text = "\n".join(explanation_lines({"log": LogChecker().check(history, Budget())}, history))
     assert "110 in one, 111 in the other" in text

@@ -57,8 +57,8 @@ def test_a_screen_has_few_lines_and_cuts_no_message() -> None:
         hint=long,
         rule=long,
     )
-    for each in (large, replace(large, evidence=())):
-        lines = screen({"b": Invalid((each,))})
+    for variant in (large, replace(large, evidence=())):
+        lines = screen({"b": Invalid((variant,))})
         assert len(lines) <= 16
         assert sum(line.lower().endswith(f"{long}.") for line in lines) == 4
         assert lines[-1] == "more    hearsay check it --verbose"

@@ -328,8 +328,8 @@ def test_versions_may_come_with_their_keys() -> None:
         ("put", {"key": "k", "value": "a", "version": 3}, "ok", None),
         ("get", {"key": "k"}, "ok", {"value": "a", "version": 4}),
     )
-    for each in (calls, beside, named):
-        assert readings(VersionedRegisterCodec(), *each) == [
+    for asked in (calls, beside, named):
+        assert readings(VersionedRegisterCodec(), *asked) == [
             DecodedOp(Put("k", "a", 3), Ok(True)),
             DecodedOp(Read("k"), Ok(("a", 4))),
         ]

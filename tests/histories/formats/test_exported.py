@@ -42,7 +42,9 @@ def exported(events: list[Event], folder: Path) -> tuple[Path, Path]:
 def checked(path: Path) -> tuple[ParsedHistory, Verdict]:
     spec = check_spec_of(DEFAULT_CHECK_OPTIONS, read_header(path))
     reading = read_history(path, spec.codec)
-    return reading, combine(run_checker(each, reading.history, Budget()) for each in spec.checkers)
+    return reading, combine(
+        run_checker(checker, reading.history, Budget()) for checker in spec.checkers
+    )
 
 
 @pytest.mark.deep

@@ -268,7 +268,9 @@ def verdict_of(path: Path, requested: str, **rename: str) -> str:
         history = spec.add_initial_state(read_history(path, spec.codec, rename=rename).history)
     except MalformedHistory:
         return "refused"
-    return verdict_name(combine(run_checker(each, history, Budget()) for each in spec.checkers))
+    return verdict_name(
+        combine(run_checker(checker, history, Budget()) for checker in spec.checkers)
+    )
 
 
 OWED = "transfer {:from 0 :to 1 :amount 4} -> nil"

@@ -108,7 +108,7 @@ async def test_a_node_that_dies_of_a_fault_is_restarted(
         (True, "Error: a null pointer", True),
     ],
 )
-async def test_a_disk_error_excuses_a_node_until_it_has_recovered(
+async def test_a_disk_error_explains_a_death_until_the_node_has_recovered(
     tmp_path: Path, line: str, *, has_recovered: bool, is_blamed: bool
 ) -> None:
     require_supervisor()

@@ -21,12 +21,15 @@ from tests.nemesis.any_fault import conditions
 def test_every_planned_fault_has_effects_and_help(name: str) -> None:
     names = names_in(templates_of(name, SAMPLE_NODES, FAULT_KINDS))
     assert names
-    assert all(effects_of(each) and each in FAULT_KINDS for each in names)
+    assert all(effects_of(name) and name in FAULT_KINDS for name in names)
 
 
 def test_schedules_and_effects_use_only_the_names_of_the_table() -> None:
     classes = {*get_args(Fault)} - {Custom, HealAll}
-    assert {*EFFECTS, *(each.__struct_config__.tag for each in classes)} <= FAULT_KINDS.keys()
+    assert {
+        *EFFECTS,
+        *(fault_class.__struct_config__.tag for fault_class in classes),
+    } <= FAULT_KINDS.keys()
 
 
 @given(conditions())

@@ -61,7 +61,9 @@ async def play(steps: Sequence[Step], parts: Controls, is_paused: Callable[[Node
         elif active:
             await undo(active.pop(step % len(active)), parts)
         for node in parts.names:
-            injected = tuple(type(each.fault) for each in active if node in each.nodes)
+            injected = tuple(
+                type(injection.fault) for injection in active if node in injection.nodes
+            )
             if (
                 CrashAt not in injected and DiskFailSync not in injected
             ):  # These may strike, or not.

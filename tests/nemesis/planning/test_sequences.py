@@ -89,8 +89,8 @@ def test_a_sequence_is_repeated_with_other_gaps() -> None:
     steps = planned(1, "partition", "kill")
     starts = [number for number, step in enumerate(steps) if step.waits]
     rounds = [steps[start:end] for start, end in pairwise(starts[:4])]
-    assert len({tuple(step.fault for step in each) for each in rounds}) == 1
-    assert len({each[1].at_ns - each[0].at_ns for each in rounds}) == 3
+    assert len({tuple(step.fault for step in round_steps) for round_steps in rounds}) == 1
+    assert len({round_steps[1].at_ns - round_steps[0].at_ns for round_steps in rounds}) == 3
 
 
 def test_faults_aim_at_the_nodes_of_others_only_where_there_are_such() -> None:
@@ -159,7 +159,7 @@ def test_pressure_awaits_many_failovers_and_still_tries_the_other_kinds(at_once:
     )
     strikes = (Isolate(Leader()), Pause(Leader()), Kill(Leader()))
     few, many = (
-        sum(step.holds and step.fault in strikes for step in each) for each in (usual, pressed)
+        sum(step.holds and step.fault in strikes for step in plan) for plan in (usual, pressed)
     )
     assert many > 2 * few
     assert {kind_of(step.fault) for step in pressed[:20]} == {*kinds}

@@ -85,8 +85,8 @@ def test_own_calls_and_values_look_as_in_a_journal() -> None:
 def test_a_workload_shows_a_line_for_each_call_and_step(name: str) -> None:
     shown = hearsay_here("list", "workloads", name).stdout
     for kind, steps in WORKLOADS[name].answers.items():
-        for each in (kind, *(steps if isinstance(steps, dict) else ())):
-            assert f'"f":"{function_name(each)}"' in shown
+        for call_type in (kind, *(steps if isinstance(steps, dict) else ())):
+            assert f'"f":"{function_name(call_type)}"' in shown
 
 
 async def test_a_refusal_counts_as_an_answer(tmp_path: Path) -> None:

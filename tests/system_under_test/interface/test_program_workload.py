@@ -113,12 +113,12 @@ def test_program_gets_a_seed_and_addresses_and_its_failure_keeps_its_output(tmp_
     assert result.context[1:] == ("output: 7 127.0.0.1:1,127.0.0.1:1 n0",)
 
 
-@pytest.mark.parametrize(("call", "is_excused"), [(RUN, True), (FINAL, False)])
+@pytest.mark.parametrize(("call", "is_tolerated"), [(RUN, True), (FINAL, False)])
 def test_only_a_repeated_program_may_find_the_system_unavailable(
-    call: Call, is_excused: bool, tmp_path: Path
+    call: Call, is_tolerated: bool, tmp_path: Path
 ) -> None:
     outcome = outcome_of(["sh", "-c", "exit 75"], tmp_path, call)
-    assert isinstance(outcome, Indeterminate) is is_excused
+    assert isinstance(outcome, Indeterminate) is is_tolerated
 
 
 @pytest.mark.parametrize(

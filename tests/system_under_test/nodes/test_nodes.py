@@ -195,9 +195,9 @@ async def test_command_and_connect_get_all_nodes_behind_the_proxies(tmp_path: Pa
         await client.close()
         assert set(given) == {"n0", "n1", "client"}
         for node, both in given.values():
-            assert [each.name for each in both] == ["n0", "n1"]
+            assert [member.name for member in both] == ["n0", "n1"]
             assert node in both
-            (other,) = (each for each in both if each.name != node.name)
+            (other,) = (member for member in both if member.name != node.name)
             assert f"{other.host}:{other.port()}" in (
                 node.peers[other.name],
                 node.address_of(other.name),

@@ -287,8 +287,8 @@ def endless(key: str) -> Generator:
 
 
 def test_reserved_workers_are_all_there_are_to_their_generator() -> None:
-    each = EachWorker(Calls((Read("a"), Read("b"))))
-    done = run(Reserve(((2, each),), once(Read("c"))), chance(3), concurrency=5)
+    per_worker = EachWorker(Calls((Read("a"), Read("b"))))
+    done = run(Reserve(((2, per_worker),), once(Read("c"))), chance(3), concurrency=5)
     assert Counter((one.process % 5, one.call.key) for one in done if one.call.key != "c") == {
         (worker, key): 1 for worker in (0, 1) for key in "ab"
     }

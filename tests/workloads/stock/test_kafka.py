@@ -101,7 +101,7 @@ def test_wrong_broker_is_named(bug: str) -> None:
     listing, kind = WRONG[bug]
     verdict = KafkaChecker().check(run(listing), Budget())
     assert isinstance(verdict, Invalid)
-    assert kind in {each.kind for each in verdict.anomalies}
+    assert kind in {anomaly.kind for anomaly in verdict.anomalies}
 
 
 def test_consumer_resumes_at_the_committed_offset_and_commits_what_it_polled() -> None:

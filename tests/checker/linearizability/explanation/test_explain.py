@@ -448,7 +448,7 @@ def test_a_text_without_what_was_added_before_is_stale() -> None:
 def test_the_evidence_about_a_text_leaves_out_unrelated_changes(
     calls: str, read: str, name: str, shown: int
 ) -> None:
-    steps = [each.split() for each in ("append y, append z, " * 20 + calls).split(", ")]
+    steps = [step.split() for step in ("append y, append z, " * 20 + calls).split(", ")]
     lines = [f'0: {f} x "{text}": ok [{2 * n}, {2 * n + 1}]' for n, (f, text) in enumerate(steps)]
     history = parse_history("\n".join([*lines, f'1: read x -> "{read}" [200, 201]']))
     verdict = check(history, Text())

@@ -70,7 +70,9 @@ def step_of(node: str, line: int, text: str) -> PartialEvent:
 
 def run_check(*scripts: str, **options: Any) -> Verdict | None:
     traces = {
-        f"n{number}": [step_of(f"n{number}", *each) for each in enumerate(script.split(","), 1)]
+        f"n{number}": [
+            step_of(f"n{number}", *numbered) for numbered in enumerate(script.split(","), 1)
+        ]
         for number, script in enumerate(scripts)
     }
     options.setdefault("on_one_clock", traces)

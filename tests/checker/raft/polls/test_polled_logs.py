@@ -61,7 +61,7 @@ def test_a_log_is_stable_once_it_has_grown_for_four_tenths_of_a_second(
 def test_each_entry_of_a_growing_log_is_compared_with_other_logs(index: int) -> None:
     polls = Polls()
     for end in range(1, 12):
-        log = " ".join(f"{each}/1" for each in range(1, end + 1))
+        log = " ".join(f"{index}/1" for index in range(1, end + 1))
         polls.show("n0", log=log, commit=end, times=1)
     polls.show("n1", log=f"{index - 1}/0 {index}/1", commit=index, times=LONG)
     assert polls.broken().keys() == {Invariant.LOG_MATCHING, Invariant.COMMITTED_AGREE}

@@ -66,7 +66,7 @@ def test_which_terms_a_node_has_led(polls: Polls, claims: str) -> None:
     statuses = [poll for poll in polls.polls if isinstance(poll, StatusPoll)]
     (incarnation,) = incarnations_of(statuses, [])["n0"]
     found = (
-        f"{each.term}{'' if each.is_term_exact else '?'}" for each in leader_claims(incarnation)
+        f"{claim.term}{'' if claim.is_term_exact else '?'}" for claim in leader_claims(incarnation)
     )
     assert " ".join(found) == claims
 
@@ -167,7 +167,7 @@ def test_a_fault_that_names_no_node_may_take_the_data_of_any() -> None:
     ],
 )
 def test_what_atomic_statuses_prove(polls: Polls, explanations: list[str]) -> None:
-    assert [each.explanation for each in polls.atomic().broken().values()] == explanations
+    assert [anomaly.explanation for anomaly in polls.atomic().broken().values()] == explanations
 
 
 def test_a_repeated_atomic_status_is_no_new_evidence() -> None:

@@ -150,7 +150,9 @@ class Polls:
     def broken(self) -> dict[Invariant, Anomaly]:
         verdict = self.verdict()
         found = {a.kind: a for a in verdict.anomalies} if isinstance(verdict, Invalid) else {}
-        return {each: found[each.kind] for each in Invariant if each.kind in found}
+        return {
+            invariant: found[invariant.kind] for invariant in Invariant if invariant.kind in found
+        }
 
 
 def _entry(text: str) -> LogEntry:
@@ -607,7 +609,7 @@ def test_an_anomaly_has_both_logs(name: str, differs_at: int, left: str, right: 
     assert [entry.digest for entry in anomaly.logs.right.entries] == right.split()
 
 
-def test_the_rule_on_terms_does_not_forbid_what_a_wiped_disk_excuses() -> None:
+def test_the_rule_on_terms_does_not_forbid_what_a_wiped_disk_explains() -> None:
     assert "disk" not in rule_broken_by(Invariant.TERMS.kind)
 
 

@@ -37,7 +37,7 @@ def watch(statuses: Sequence[Status], *faults_ms: tuple[int, int]) -> tuple[Inca
 
 def test_a_slow_answer_or_a_long_gap_adds_little_to_the_time_that_a_node_was_watched() -> None:
     times = [(0, 10), (100, 120), (200, 5_200), (15_000, 15_030), (15_100, 15_140)]
-    (incarnation,) = incarnations_of([poll(*each) for each in times], [])["n0"]
+    (incarnation,) = incarnations_of([poll(*span) for span in times], [])["n0"]
     assert incarnation.observed_ns == [ms * MS for ms in (0, 100, 200, 430, 530)]
 
 

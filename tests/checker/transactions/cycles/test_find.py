@@ -74,7 +74,9 @@ def test_a_walk_through_one_transaction_twice_is_cut_down_to_a_cycle() -> None:
     # The two rings share node 1, so one walk has both rw edges, and they are not adjacent.
     edges = [*ring(RW, WW), *ring(WW, RW, WW, first=1)]
     for cycle in search(edges).found:
-        assert list(cycle.edges) in [each for edge in edges for each in all_cycles(edges, [edge])]
+        assert list(cycle.edges) in [
+            candidate for edge in edges for candidate in all_cycles(edges, [edge])
+        ]
 
 
 def test_a_prefix_violation_has_each_missed_write_right_after_a_read() -> None:

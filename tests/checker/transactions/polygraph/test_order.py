@@ -31,10 +31,10 @@ def test_edges_come_and_go_as_in_a_plain_graph(seed: int) -> None:
         src, dst = rng.sample(range(TXNS), 2)
         assumed[label] = src, dst
         if cycle := order.add_edge_or_find_cycle(src, dst, label):
-            blamed = nx.DiGraph([*known, *(assumed[each] for each in cycle)])
+            blamed = nx.DiGraph([*known, *(assumed[blamed_label] for blamed_label in cycle)])
             assert not nx.is_directed_acyclic_graph(blamed)
 
             # Take back the edge that was refused, and maybe some before it.
             assumed = dict(list(assumed.items())[: -rng.randint(1, 3)])
-            order.backtrack([each in assumed for each in range(label)])
+            order.backtrack([earlier in assumed for earlier in range(label)])
         assert all(order.position[a] < order.position[b] for a, b in (*known, *assumed.values()))

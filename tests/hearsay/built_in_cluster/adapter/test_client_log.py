@@ -74,7 +74,7 @@ def test_every_attempt_belongs_to_the_operation_under_way_when_it_was_made() -> 
     ]
     attempts = [Attempt(client="p3", node="n1", departed=at) for at in (310, 100, 150, 5)]
     found = by_operation(History.of(ops), attempts)
-    assert {op: [each.departed for each in made] for op, made in found.items()} == {
+    assert {op: [attempt.departed for attempt in made] for op, made in found.items()} == {
         0: [100, 150],
         2: [310],
     }

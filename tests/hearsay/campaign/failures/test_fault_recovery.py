@@ -68,7 +68,7 @@ def history_of(
                 continue
             added[element] = record(node, tick, Add("s", element), Ok())
             if sees:
-                seen = tuple(each for each, op in added.items() if sees(node, tick, op))
+                seen = tuple(member for member, op in added.items() if sees(node, tick, op))
                 record(node, tick, Read("s"), Ok(seen))
 
     kept = tuple(element for element, op in added.items() if not lost(op))

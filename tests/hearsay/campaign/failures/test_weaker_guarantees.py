@@ -131,14 +131,14 @@ def test_a_known_anomaly_leaves_the_next_weaker_isolation_level() -> None:
     assert checked(TRANSACTIONS, f"{SKEW}\n{STALE}", known).verdict == "invalid"
 
 
-def test_a_second_check_that_cannot_decide_excuses_nothing() -> None:
+def test_a_second_check_that_cannot_decide_tolerates_nothing() -> None:
     repeated = f"{STALE}\n6: write x 1 [10, 11]\n7: write x 2 [10, 11]"
     result = checked(REGISTER, repeated, STALE_READ, budget=Budget(states_max=1))
     assert result.verdict == "inconclusive"
 
 
 @pytest.mark.parametrize(
-    ("nodes", "fault", "is_excused"),
+    ("nodes", "fault", "is_tolerated"),
     [
         (2, {"kind": "partition"}, True),
         (1, {"kind": "partition"}, False),
@@ -148,12 +148,12 @@ def test_a_second_check_that_cannot_decide_excuses_nothing() -> None:
     ],
 )
 def test_a_known_loss_needs_a_fault_that_can_lose_writes(
-    *, nodes: int, fault: dict[str, Any], is_excused: bool
+    *, nodes: int, fault: dict[str, Any], is_tolerated: bool
 ) -> None:
     history = replace(history_of(LOST), faults=(replace(KILL, **fault),))
     verdicts = run_checks(Evidence(history=history, checkers=[REGISTER]), Budget())
     left = SecondCheck([REGISTER], history, nodes, Budget()).remainders(verdicts, [LOST_WRITE])
-    assert isinstance(left.get(REGISTER.name), Invalid) != is_excused
+    assert isinstance(left.get(REGISTER.name), Invalid) != is_tolerated
 
 
 @pytest.mark.parametrize(

@@ -525,7 +525,7 @@ def test_only_runs_that_the_campaign_itself_has_wasted_do_not_count_against_it(
     assert exit_code_with(*runs) == code
 
 
-def test_an_overload_without_faults_excuses_no_run_with_faults() -> None:
+def test_an_overload_without_faults_explains_no_run_with_faults() -> None:
     runs = [(sampled_task(number, ("kill",)), task_result(number, TOLERATED)) for number in (2, 3)]
     overloaded = replace(task_result(4, TOLERATED), is_overloaded=True)
     assert exit_code_with(*runs, (sampled_task(4, ()), overloaded)) == 3

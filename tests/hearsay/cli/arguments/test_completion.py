@@ -66,14 +66,14 @@ OPEN_ENDED = {
 def test_every_option_with_a_fixed_set_of_values_is_completed() -> None:
     commands: list[Any] = [get_command(create_app())]
     without = set()
-    for each in commands:
-        if hasattr(each, "commands"):
-            commands += each.commands.values()
+    for subcommand in commands:
+        if hasattr(subcommand, "commands"):
+            commands += subcommand.commands.values()
             continue
-        declared = inspect.signature(each.callback, eval_str=True).parameters
-        for option in each.params:
+        declared = inspect.signature(subcommand.callback, eval_str=True).parameters
+        for option in subcommand.params:
             kind = get_args(declared[option.name].annotation)[0]
             is_text = option.param_type_name == "option" and kind in TEXTS
-            if is_text and not option.shell_complete(each.context_class(each), ""):
+            if is_text and not option.shell_complete(subcommand.context_class(subcommand), ""):
                 without.add(option.opts[0])
     assert without == OPEN_ENDED

@@ -169,7 +169,7 @@ def test_the_faults_of_a_system_are_listed_with_its_own() -> None:
 
 def test_faults_that_need_more_nodes_do_not_work() -> None:
     kinds = json.loads(hearsay_here("list", "faults", "--nodes", "1", "--json").stdout)
-    why_not = {each["kind"]: each["why_not"] for each in kinds if not each["works"]}
+    why_not = {fault["kind"]: fault["why_not"] for fault in kinds if not fault["works"]}
     assert why_not["partition"] == "needs at least 2 nodes; this run has 1"
     assert "kill" not in why_not
 

@@ -225,7 +225,7 @@ The history has a "?" where the test fills in one of the two answers.
 def test_one_answer_decides(name: str, tmp_path: Path) -> None:
     options, text, right, wrong = CORNERS[name]
     filled = (text.replace(" ?", f" {v}").replace("[?", f"[{v}") for v in (right, wrong))
-    assert [checked(tmp_path, options, each) for each in filled] == [
+    assert [checked(tmp_path, options, history) for history in filled] == [
         ExitCode.VALID,
         ExitCode.INVALID,
     ]

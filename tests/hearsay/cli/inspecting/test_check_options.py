@@ -51,7 +51,7 @@ def test_an_option_that_changes_nothing_is_refused(
     ("bug", "faults", "code"),
     [("stale-read", ("partition",), ExitCode.VALID), ("forgets-vote", ("kill",), ExitCode.INVALID)],
 )
-def test_a_weaker_model_excuses_the_answers_of_a_run_but_not_its_nodes(
+def test_a_weaker_model_tolerates_the_answers_of_a_run_but_not_its_nodes(
     tmp_path: Path, bug: str, faults: tuple[str, ...], code: ExitCode
 ) -> None:
     given = {"workload": "register", "nodes": 3, "bug": bug, "faults": faults, "time_s": 8.0}

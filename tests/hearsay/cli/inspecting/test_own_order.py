@@ -18,7 +18,7 @@ SESSION = "--consistency-model strong-session-serializable"
 
 def calls(text: str) -> list[Call]:
     """Parse calls such as "0 write 1; 0 write? 2; 1 read 2", where "?" marks a time-out."""
-    parts = (each.split(maxsplit=2) for each in text.split(";"))
+    parts = (line.split(maxsplit=2) for line in text.split(";"))
     return [
         (int(process), "info" if f.endswith("?") else "ok", f.removesuffix("?"), value)
         for process, f, value in parts

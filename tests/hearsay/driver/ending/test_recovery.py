@@ -100,7 +100,7 @@ def broken(what: str, how: str, since: int = FAULT_AT, until: int = FOREVER) -> 
 
 
 @every_breakage
-def test_what_stays_broken_is_a_violation_unless_hearsay_spoiled_its_calls(
+def test_what_stays_broken_is_a_violation_unless_hearsay_disturbed_its_calls(
     what: str, how: str
 ) -> None:
     store = FakeStore(broken(what, how))
@@ -314,7 +314,7 @@ def test_each_test_program_is_a_kind_of_call(seed: int) -> None:
     assert FakeStore(lambda _: SERVES, programs).result() == "valid"
 
 
-def test_trouble_at_one_node_does_not_excuse_another() -> None:
+def test_trouble_at_one_node_does_not_explain_trouble_at_another() -> None:
     store = FakeStore(broken("two nodes", "refuses"))
     one, other = (
         interference(InterferenceKind.SIDE_EFFECT, 0, FOREVER, node) for node in ("n1", "n2")
@@ -634,7 +634,7 @@ def test_a_lock_whose_release_was_lost_may_stay_held() -> None:
 @pytest.mark.parametrize(
     ("until", "result"), [(FOREVER, NEVER + "some nodes"), (25 * SECOND, "valid")]
 )
-def test_after_a_pause_of_hearsay_the_calls_go_on_until_none_is_spoiled(
+def test_after_a_pause_of_hearsay_the_calls_go_on_until_none_is_disturbed(
     until: int, result: str
 ) -> None:
     def result_of(seed: int) -> str:
@@ -680,7 +680,7 @@ def test_a_swap_that_can_never_succeed_again_is_not_demanded() -> None:
     assert FakeStore(led_by(lambda _: 0, REFUSES), Claims()).result() == "valid"
 
 
-def test_a_campaigns_burst_spoils_the_final_reads_but_hides_no_hang() -> None:
+def test_a_campaigns_burst_disturbs_the_final_reads_but_hides_no_hang() -> None:
     burst = {"overload": True}
     for what, result in (("all nodes", NEVER + "reads"), ("writes", NEVER + "writes")):
         assert FakeStore(broken(what, "hangs"), concurrency=12, options=burst).result() == result

@@ -246,4 +246,4 @@ def test_a_fault_has_the_number_by_which_the_terminal_names_it() -> None:
     began = FaultBegan(time=Nanos(1), fault=3, kind="kill", nodes=("n0",), detail="")
     (fault,) = pair_events([began]).faults
     shown = payload.faults_payload([fault, replace(fault, number=None)], end_ns=9)
-    assert [each["number"] for each in shown] == [3, 2]
+    assert [entry["number"] for entry in shown] == [3, 2]

@@ -97,7 +97,7 @@ class QuorumClient:
         if isinstance(call, Add):
             return Ok()
         sets = (answer.values[0] for answer in answers)
-        return Ok(tuple({one for each in sets if isinstance(each, tuple) for one in each}))
+        return Ok(tuple({one for members in sets if isinstance(members, tuple) for one in members}))
 
     async def close(self) -> None: ...
 

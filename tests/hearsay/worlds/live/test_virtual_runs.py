@@ -177,7 +177,7 @@ def test_disks_learn_of_acknowledged_changes_but_not_of_reads(
     ids=["death", "alarm", "assertion"],
 )
 @pytest.mark.parametrize("troubled", ["n0", "n1"])
-def test_the_trouble_of_a_node_is_excused_only_by_a_side_effect_on_that_node(
+def test_the_trouble_of_a_node_is_explained_only_by_a_side_effect_on_that_node(
     virtual: VirtualCluster,
     monkeypatch: pytest.MonkeyPatch,
     trouble: Callable[[VirtualCluster], None],
@@ -193,21 +193,25 @@ def test_the_trouble_of_a_node_is_excused_only_by_a_side_effect_on_that_node(
 
 
 @pytest.mark.parametrize(
-    ("owner", "method", "excused"),
+    ("owner", "method", "explained"),
     [
         (Disks, "possible_cause", 1),
         (Nodes, "describe_unclean_upgrade", 2),
         (Nodes, "describe_write_to_image", 2),
     ],
 )
-def test_a_disk_error_excuses_a_death_but_no_assertion(
-    virtual: VirtualCluster, monkeypatch: pytest.MonkeyPatch, owner: type, method: str, excused: int
+def test_a_disk_error_explains_a_death_but_no_assertion(
+    virtual: VirtualCluster,
+    monkeypatch: pytest.MonkeyPatch,
+    owner: type,
+    method: str,
+    explained: int,
 ) -> None:
     monkeypatch.setattr(owner, method, lambda *_: "ours")
     virtual.at(0.1, partial(violate_assertion, virtual))
     virtual.at(0.6, partial(virtual.crash, "n0"))
     found = events_of(virtual.run(Store), Interference)
-    assert [event.node for event in found] == ["n1", "n0"][-excused:]
+    assert [event.node for event in found] == ["n1", "n0"][-explained:]
 
 
 FULL_DISK = os.statvfs_result((4096, 4096, 100, 0, 0, 100, 50, 50, 0, 255))
@@ -414,7 +418,7 @@ def test_a_campaign_takes_a_crashing_client_for_bad_input(
 
 
 @pytest.mark.parametrize("is_program", [False, True])
-def test_clients_that_hang_in_connect_get_one_warning_and_programs_an_excuse(
+def test_clients_that_hang_in_connect_get_one_warning_and_programs_are_tolerated(
     virtual: VirtualCluster, monkeypatch: pytest.MonkeyPatch, *, is_program: bool
 ) -> None:
     class Hanging(Store):

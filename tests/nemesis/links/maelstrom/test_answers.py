@@ -121,12 +121,16 @@ def options_of(workload: str, **typed: object) -> RunOptions:
 
 def found(options: RunOptions, text: str) -> set[str]:
     checkers = (
-        each for each in checkers_of(options, workload_of(options)) if each.name != "vacuity"
+        checker
+        for checker in checkers_of(options, workload_of(options))
+        if checker.name != "vacuity"
     )
     history = parse_history(text.replace("&", "\n"))
-    verdict = combine(each.check(history, Budget()) for each in checkers)
+    verdict = combine(checker.check(history, Budget()) for checker in checkers)
     assert not isinstance(verdict, Inconclusive), verdict
-    return {each.kind for each in verdict.anomalies} if isinstance(verdict, Invalid) else set()
+    return (
+        {anomaly.kind for anomaly in verdict.anomalies} if isinstance(verdict, Invalid) else set()
+    )
 
 
 @pytest.mark.parametrize(
@@ -171,7 +175,7 @@ def test_nodes_must_share_some_write(last: int, kind: type) -> None:
     """)
     ops = tuple(replace_fields(op, node=f"n{op.process}") for op in parsed)
     checkers = resolve(options_of("txn-rw-register", consistency_model="read-committed")).checkers
-    checker = next(each for each in checkers if each.name == "replication")
+    checker = next(checker for checker in checkers if checker.name == "replication")
     assert isinstance(checker.check(History(ops, last_reads_from=Nanos(8)), Budget()), kind)
 
 

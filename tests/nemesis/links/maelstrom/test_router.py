@@ -73,7 +73,9 @@ async def test_latency_spares_only_clients(tmp_path: Path) -> None:
         for dest in ("n0", "n1", "lin-kv", "c1"):
             cluster.send("n0", dest)
         assert await cluster.arrived() == ["n0>c1"]
-    under_way = {each.target for each in read_messages(tmp_path / "m") if each.arrived is None}
+    under_way = {
+        message.target for message in read_messages(tmp_path / "m") if message.arrived is None
+    }
     assert under_way == {"n0", "n1", "lin-kv"}
 
 
@@ -87,8 +89,10 @@ async def test_cut_loses_messages_of_one_direction_whatever_their_src(tmp_path: 
         assert "dropped 2 messages" in repr(await cluster.router.lift(N0_TO_N1, Cut()))
         cluster.send("n0", "n1")
         assert await cluster.arrived() == ["n0>n1"]
-    lost = [each for each in read_messages(tmp_path / "m") if each.arrived is None]
-    assert [(each.source, each.target, each.kind) for each in lost] == [("n0", "n1", "hello")] * 2
+    lost = [message for message in read_messages(tmp_path / "m") if message.arrived is None]
+    assert [(message.source, message.target, message.kind) for message in lost] == [
+        ("n0", "n1", "hello")
+    ] * 2
 
 
 async def test_answer_takes_the_link_of_the_node_that_sends_it(tmp_path: Path) -> None:

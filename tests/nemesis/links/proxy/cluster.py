@@ -144,8 +144,8 @@ class Cluster:
     async def __aexit__(self, *_: object) -> None:
         assert self._bystanders is not None
         layer, server, near, _far = self._bystanders
-        for each in (layer, self.layer):
-            each.close()
+        for proxy_layer in (layer, self.layer):
+            proxy_layer.close()
         for peer in (*self._nears, near):
             peer.transport.abort()
         for each_server in (server, *self.servers.values()):

@@ -202,7 +202,7 @@ def test_a_goaway_names_the_streams_as_the_other_side_counts() -> None:
 def test_a_goaway_names_what_the_server_has_done_even_if_the_client_has_no_answer(
     answer: Frame, how: RpcFaultKind | None
 ) -> None:
-    relay = relay_of(*(RpcFault(each) for each in [how] if each is not None))
+    relay = relay_of(*(RpcFault(kind) for kind in [how] if kind is not None))
     relay.receive(True, request_for(1) + request_for(3)[len(PREFACE) :], 0.0)
     relay.receive(False, answer.serialize(), 0.0)
     relay.receive(False, GoAwayFrame(last_stream_id=3).serialize(), 0.0)

@@ -93,8 +93,8 @@ async def test_an_unidentified_caller_crosses_no_cut_toward_its_target(
 
 async def test_services_of_a_node_have_addresses_and_targets_of_their_own(nodes: Nodes) -> None:
     services = ("client", "peer")
-    addresses = {nodes.layer.shared_address(node, each) for node in "ab" for each in services}
-    addresses |= {nodes.layer.address(CLIENTS, "b", each) for each in services}
+    addresses = {nodes.layer.shared_address(node, service) for node in "ab" for service in services}
+    addresses |= {nodes.layer.address(CLIENTS, "b", service) for service in services}
     assert len(addresses) == 6
     other = Server()
     nodes.layer.retarget("b", "127.0.0.1", await other.listen(), "client")

@@ -52,8 +52,8 @@ class Bench:
         return self.sent()
 
     def send(self, source: str, *frames: bytes) -> Sent:
-        for each in frames:
-            self.fabric.on_frame(source, each, 0.0)
+        for data in frames:
+            self.fabric.on_frame(source, data, 0.0)
         return self.sent()
 
     def request(self, port: int, flags: int = ACK, data: bytes = b"") -> Sent:
@@ -81,7 +81,7 @@ class Bench:
         )
 
     def sent(self) -> Sent:
-        sent = [(end, packet) for end, each in self.fabric.outbox if (packet := parse(each))]
+        sent = [(end, packet) for end, data in self.fabric.outbox if (packet := parse(data))]
         self.fabric.outbox.clear()
         return sent
 

@@ -100,7 +100,7 @@ def test_unsynced_data_survive_whole_in_part_or_with_holes() -> None:
     put(files, HERE / "log", b"a")
     files.sync_directory(HERE)
     put(files, HERE / "log", b"b" * 100, sync=False)
-    left = {dict(each)["log"] for each in outcomes(directory)}
+    left = {dict(outcome)["log"] for outcome in outcomes(directory)}
     assert all(data.startswith(b"a") for data in left)
     assert b"a" + b"b" * 100 in left
     assert any(1 < len(data) < 101 and b"\0" not in data for data in left)

@@ -46,8 +46,8 @@ def test_the_child_of_a_node_is_found_and_a_stranger_is_not() -> None:
             for process in (node, other):
                 assert process.stdin is not None
                 process.stdin.close()
-        for each in accepted:
-            each.close()
+        for connection in accepted:
+            connection.close()
 
 
 @pytest.mark.parametrize(("closes", "opener"), [(False, CLIENTS), (True, UNIDENTIFIED)])

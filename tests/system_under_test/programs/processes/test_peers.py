@@ -34,7 +34,7 @@ def nodes_holding(*held: list[socket.socket]) -> Iterator[dict[str, int]]:
                 [sys.executable, "-S", "-c", program],
                 stdin=subprocess.PIPE,
                 stdout=subprocess.PIPE,
-                pass_fds=[each.fileno() for each in sockets],
+                pass_fds=[sock.fileno() for sock in sockets],
             )
             stack.enter_context(node)
             assert node.stdout is not None

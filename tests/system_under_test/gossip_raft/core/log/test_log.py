@@ -64,11 +64,11 @@ def test_a_compacted_log_behaves_like_the_whole_one_from_its_base_on(
     base = min(base, len(first))
     log.compact(whole.position_at(base))
     keep = max(base, min(keep, len(first)))
-    for each in (whole, log):
-        each.truncate(LogIndex(keep))
+    for variant in (whole, log):
+        variant.truncate(LogIndex(keep))
         for term in more:
-            if term >= each.last.term:
-                each.append(Entry(Term(term), LogIndex(len(each) + 1), None, ()))
+            if term >= variant.last.term:
+                variant.append(Entry(Term(term), LogIndex(len(variant) + 1), None, ()))
     assert (len(log), log.last) == (len(whole), whole.last)
     assert log.term_ends == tuple(run for run in whole.term_ends if run.index >= max(base, 1))
     for index in range(len(whole) + 2):
