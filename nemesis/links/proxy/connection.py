@@ -49,6 +49,7 @@ class _Pipe:
     __slots__ = (
         "_connection",
         "_held",
+        "_is_close_pending",
         "_loop",
         "_scratch",
         "_sender_closed",
@@ -79,6 +80,7 @@ class _Pipe:
         self._held: deque[tuple[float, memoryview | _CloseKind]] = deque()
         """The data, and then the close, that wait: pairs of (release time, item)."""
         self._sender_closed = False
+        self._is_close_pending = False
         self._timer: asyncio.TimerHandle | None = None
         self.held_bytes = 0
         self.fin_delivered = False
@@ -121,6 +123,17 @@ class _Pipe:
                 self.link_state.last_sent_s = self._loop.time()
             self._on_data(scratch[:count])
         else:
+            self._sender_closed = self._is_close_pending = True
+            self._source.watch_read(None)
+            self.pass_pending_close()
+
+    def pass_pending_close(self) -> None:
+        """Pass on the sender's close, unless the relay still delays a message that it has sent.
+
+        A node may send a request and hang up.  If the close overtook that request, it would be
+        lost, although the evidence says that it was delayed.
+        """
+        if self._is_close_pending and not self._connection.is_relay_delaying(self):
             self.on_sender_closed(_CloseKind.CLOSED)
 
     def read_pending(self) -> None:
@@ -196,6 +209,7 @@ class _Pipe:
     def on_sender_closed(self, close_kind: _CloseKind) -> None:
         """Record that the sender closed or reset; pass that on once the buffered data is sent."""
         self._sender_closed = True
+        self._is_close_pending = False
         self._source.watch_read(None)
         if self.drops_data:
             self._connection.damaged = True
@@ -406,6 +420,9 @@ class Connection:
             return
         self._flush_relay()
 
+    def is_relay_delaying(self, pipe: _Pipe) -> bool:
+        return self.relay is not None and self.relay.is_delaying(to_server=pipe is self.forward)
+
     def _flush_relay(self) -> None:
         relay = self.relay
         assert relay is not None
@@ -414,6 +431,7 @@ class Connection:
                 data = memoryview(bytes(out))
                 out.clear()
                 pipe.put(data)
+            pipe.pass_pending_close()
         if self._relay_timer is not None:
             self._relay_timer.cancel()
             self._relay_timer = None

@@ -227,6 +227,9 @@ class GrpcRelay:
         for delayed in sorted(due, key=lambda delayed: delayed.due_s):
             delayed.send()
 
+    def is_delaying(self, *, to_server: bool) -> bool:
+        return any(delayed.to_server == to_server for delayed in self._delayed)
+
     def drop_held(self, *, to_server: bool) -> bool:
         """Drop all that is delayed or queued in one direction.  Return whether there was any."""
         lost = [delayed for delayed in self._delayed if delayed.to_server == to_server]

@@ -77,6 +77,9 @@ class LineRelay:
         """Send all lines that a fault has delayed, without waiting any longer."""
         self.release_due(float("inf"))
 
+    def is_delaying(self, *, to_server: bool) -> bool:
+        return any(message.to_server == to_server for message in self._delayed)
+
     def drop_held(self, *, to_server: bool) -> bool:
         """Drop the lines being delayed in one direction.  Return whether there were any."""
         before = len(self._delayed)

@@ -8,6 +8,7 @@ from hearsay.nemesis.conditions import Link
 from hearsay.nemesis.links.conditions import Lossy
 from hearsay.nemesis.links.link_state import LinkState
 from hearsay.nemesis.links.proxy.lines import LineRelay
+from tests.nemesis.links.proxy.cluster import Cluster
 
 
 def relay(*lossy: Lossy) -> tuple[LineRelay, LinkState]:
@@ -76,3 +77,15 @@ def test_a_cut_drops_what_is_late_in_its_direction() -> None:
     assert lines.drop_held(to_server=True)
     lines.release_all()
     assert not lines.to_server
+
+
+async def test_the_close_of_a_sender_does_not_overtake_its_late_message() -> None:
+    async with Cluster("ab", has_lines=True) as cluster:
+        near, far = await cluster.connect("a", "b")
+        await cluster.layer.impose([Link("a", "b")], Lossy(straggling=1.0))
+
+        near.send(b"late\n")
+        near.transport.write_eof()
+        await far.until(lambda peer: peer.ended or peer.lost)
+
+        assert (bytes(far.received), far.ended) == (b"late\n", True)
