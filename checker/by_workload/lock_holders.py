@@ -14,7 +14,7 @@ from typing import Final
 
 from hearsay.base.units import Nanos
 from hearsay.checker.interface.initial_state import ADDED_OP, renumbered
-from hearsay.checker.verdicts.verdict import Invalid, Verdict
+from hearsay.checker.verdicts.verdict import Invalid, Valid, Verdict
 from hearsay.histories.calls.call import Acquire, Failed, Indeterminate, Ok, Release
 from hearsay.histories.cluster.fault_effects import Effect, effects_of
 from hearsay.histories.history import History
@@ -39,7 +39,7 @@ def check_with_killed_holders(history: History, check: Callable[[History], Verdi
         return verdict
     ops = _with_releases(history)
     has_added = any(op.index == ADDED_OP for op in ops)
-    if not has_added or isinstance(_check_renumbered(history, ops, check), Invalid):
+    if not has_added or not isinstance(_check_renumbered(history, ops, check), Valid):
         return verdict
     with_hints = tuple(replace(anomaly, hint=_HINT) for anomaly in verdict.anomalies)
     return replace(verdict, anomalies=with_hints)
