@@ -107,8 +107,8 @@ def _last_answers_ns(ops: Sequence[Op], takeover_deadline_ns: int) -> dict[str, 
     for op in ops:
         writer = writers.get(op.node)
         if _is_acknowledged_write(op):
-            for other in writers.values():
-                other.rival_writes_since += 1
+            for rival in writers.keys() - {op.node}:
+                writers[rival].rival_writes_since += 1
             # After the deadline no node becomes a writer, but one that still is goes on.
             if op.invoked <= takeover_deadline_ns or (writer and not writer.has_stepped_down):
                 writers[op.node] = _Writer(op.completed)

@@ -192,7 +192,7 @@ WRITE = Write("k", 0)
         pytest.param([reads(2, 25)], 20, id="a read at a node that never wrote"),
         pytest.param([*writes(1, *range(30, 40)), *writes(0, 45)], 45, id="after a long silence"),
         pytest.param(
-            [refuses(0, 22, WRITE), *writes(1, *range(30, 37)), *writes(0, 45)],
+            [refuses(0, 22, WRITE), *writes(1, *range(30, 38)), *writes(0, 45)],
             45,
             id="after a refusal and a few writes of the new leader",
         ),
