@@ -22,7 +22,7 @@ from hearsay.histories.calls.call import (
 )
 from hearsay.histories.final_reads import full_key, steps_of
 from hearsay.histories.history import History
-from hearsay.histories.op import FOREVER
+from hearsay.histories.op import FOREVER, Op
 
 _WRITES: Final = frozenset({Write, CompareAndSet, Put, Append, Add, Increment, Enqueue, Send})
 
@@ -40,13 +40,18 @@ def with_unread_keys(verdict: Verdict, history: History) -> Verdict:
         if op.invoked < history.last_reads_from:
             for step in steps:
                 if type(step) in _WRITES and type(op.outcome) is not Failed:
-                    written.add(full_key(op, step.key))
+                    written.add(_object_of(op, step.key))
         elif all(isinstance(step, Read | Poll | Dequeue) for step in steps):
             has_final_reads = True
             if isinstance(op.outcome, Ok):
-                read.update(full_key(op, step.key) for step in steps)
+                read.update(_object_of(op, step.key) for step in steps)
 
     # Some workloads store nothing that could be read at the end.
     count = len(written - read) if has_final_reads else 0
     reason = "written keys without a final read"
     return with_left_out(verdict, ((reason, count),)) if count else verdict
+
+
+def _object_of(op: Op, key: str) -> str:
+    # The workload "log" appends in ``txn log { append log 1 }``, but reads with ``read log``.
+    return key if key == op.call.key else full_key(op, key)
