@@ -53,14 +53,21 @@ _KINDS: Final = {
 }
 
 _INDETERMINATE_ERRORS: Final = ("maybe", "unknown", "timeout", "timed out", "deadline")
+# The next three patterns must match the whole ``_error_name``.  A part would not do: "leader not
+# found" says nothing about the key, and a write may have happened before a "checksum mismatch".
+_NOT_FOUND_ERROR: Final = re.compile(
+    r"no(such)?key|(key.*|value|element)?(notfound|(doesnot|doesnt|not)exists?)|(queue(is)?)?empty"
+)
+"""Matches errors that are answers: the key or the element was not there."""
+_MISMATCH_ERROR: Final = re.compile(
+    r"(value|version|cas)?mismatch|(compare|cas|precondition)fail(ed|ure)?"
+)
+"""Matches errors that say that a compare-and-set found another value."""
 _DEFINITE_ERROR: Final = re.compile(
-    r"^fail(ed)?$|(?<!con)version|nokey|mismatch|wrong.?(leader|group)|not ?leader|refus|reject"
+    r"fail(ed)?|(wrong|bad)?version(conflict)?|nokey|(value|version)?mismatch|wrong(leader|group)"
+    r"|not(the)?leader|(connection)?refused|rejected"
 )
 """Matches errors that prove a call had no effect.  After any other, its outcome is unknown."""
-_NOT_FOUND_ERROR: Final = re.compile(r"no.?key|no.?such.?key|not.?found|not.?exist|^(err)?empty$")
-"""Matches errors that are answers: the key or the element was not there."""
-_MISMATCH_ERROR: Final = re.compile(r"mismatch|(compare|cas|precondition).?fail")
-"""Matches errors that say that a compare-and-set found another value."""
 _WRITES: Final = frozenset({"put", "write", "set", "append"})
 _LOOKUPS: Final = frozenset({"contains", "remove", *DELETES})
 _DEQUEUES: Final = frozenset({"dequeue", "pop", "poll", "delete-min"})
@@ -376,15 +383,22 @@ def _completion(operation: Operation) -> tuple[str, Data, str]:
         return "info", operation.output, operation.error
 
     # Some errors are answers, because they tell something about the state.
-    if _NOT_FOUND_ERROR.search(error) and (f in READS or f in _DEQUEUES):
+    name = _error_name(error)
+    if _NOT_FOUND_ERROR.fullmatch(name) and (f in READS or f in _DEQUEUES):
         return "ok", None, ""
-    if _NOT_FOUND_ERROR.search(error) and (f in _LOOKUPS or f == "cas"):
+    if _NOT_FOUND_ERROR.fullmatch(name) and (f in _LOOKUPS or f == "cas"):
         return "ok", False, ""
-    if _MISMATCH_ERROR.search(error) and f == "cas":
+    if _MISMATCH_ERROR.fullmatch(name) and f == "cas":
         return "ok", False, ""
 
-    kind = "fail" if _DEFINITE_ERROR.search(error) else "info"
+    kind = "fail" if _DEFINITE_ERROR.fullmatch(name) else "info"
     return kind, operation.output, operation.error
+
+
+def _error_name(error: str) -> str:
+    """Return "nokey" for "ErrNoKey", "NO_KEY" or "get k7: no key": its last cause, bare."""
+    cause = re.split("[:=]", error.lower())[-1]
+    return re.sub("^err(or)?", "", re.sub("[^a-z]", "", cause))
 
 
 def _writes_returning_old(operations: Sequence[Operation]) -> set[str]:
@@ -592,9 +606,8 @@ def _parse_description(text: str, line: int, renames: Mapping[str, str]) -> _Cal
         return _Call(
             f, key, input=None, output=[value, _integer(version)], error=_error_unless_ok(status)
         )
-    sounds_like_error = answer_text in _INDETERMINATE_ERRORS or _NOT_FOUND_ERROR.search(
-        answer_text.lower()
-    )
+    is_not_found = _NOT_FOUND_ERROR.fullmatch(_error_name(answer_text))
+    sounds_like_error = answer_text in _INDETERMINATE_ERRORS or is_not_found
     error = answer_text if sounds_like_error and not _is_quoted(answer_text) else ""
     return _Call(f, key, input=None, output=answers[0] if answers else None, error=error)
 

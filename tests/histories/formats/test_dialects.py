@@ -246,6 +246,11 @@ def test_a_put_with_err_maybe_takes_effect_before_it_returns(
         ("ErrVersion", "invalid"),
         ("something went wrong", "valid"),
         ("type conversion error", "valid"),
+        ("NOT_LEADER", "invalid"),
+        ("dial tcp: connection refused", "invalid"),
+        ("response checksum mismatch", "valid"),
+        ("unsupported protocol version in reply", "valid"),
+        ("promise rejected: socket hang up", "valid"),
     ],
 )
 def test_a_put_with_a_vague_error_may_have_taken_effect(
@@ -257,6 +262,25 @@ def test_a_put_with_a_vague_error_may_have_taken_effect(
     ]
     (path := tmp_path / "history.json").write_text(json.dumps(records))
     assert check(path, model="versioned-kv").word == word
+
+
+@pytest.mark.parametrize(
+    ("error", "word"),
+    [
+        ("ErrNoKey", "invalid"),
+        ("store: key k7 not found", "invalid"),
+        ("leader not found", "valid"),
+        ("host does not exist", "valid"),
+    ],
+)
+def test_only_an_error_about_the_key_answers_a_get(tmp_path: Path, error: str, word: str) -> None:
+    records = [
+        {"Call": 10, "Return": 15, "Input": PUT_A, "Output": {}},
+        {"Call": 20, "Return": 30, "Input": GET, "Output": {"Err": error}},
+        {"Call": 40, "Return": 50, "Input": GET, "Output": {"Value": "a"}},
+    ]
+    (path := tmp_path / "history.json").write_text(json.dumps(records))
+    assert check(path, model="register").word == word
 
 
 def test_the_rows_of_a_scan_are_in_the_store_that_only_its_completion_names(tmp_path: Path) -> None:
