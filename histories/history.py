@@ -305,7 +305,7 @@ def _check_invariants(ops: Sequence[Op]) -> None:
             raise _op_error(op, "process", f"is {op.process}, which is not a valid process number")
         if (op.completed == FOREVER) != isinstance(op.outcome, Indeterminate):
             raise _op_error(
-                op, "completed", "must be FOREVER if and only if the outcome is indeterminate"
+                op, "completed", "must be left open (?) if and only if the outcome is unknown"
             )
 
         busy_until = last_completed.get(op.process, latest)

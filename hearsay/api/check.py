@@ -696,7 +696,7 @@ def _why_nothing_to_check(history: History, spec: CheckSpec) -> str:
     Otherwise return "".
     """
     if not history.observations():
-        return "no operation returned anything but the values given with --initial"
+        return "no operation returned anything but the initial values"
     if spec.is_initial_unknown and observes_only_initial_state(history):
         return (
             "--initial unknown accepts each key's first read, and there is no later read to check"

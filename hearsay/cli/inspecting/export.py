@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import io
 import sys
+from collections import defaultdict
 from collections.abc import Callable, Iterable, Mapping
 from pathlib import Path
 from typing import Final, NamedTuple, TextIO, TypeAlias
@@ -20,7 +21,8 @@ from hearsay.cli.inspecting.source import LoadedHistory, codec_of, read_source
 from hearsay.cli.output.printing import print_error
 from hearsay.histories.cluster.event import JournalHeader
 from hearsay.histories.formats.tools.edn_export import export
-from hearsay.histories.text.formatting import format_count
+from hearsay.histories.history import History
+from hearsay.histories.text.formatting import format_count, format_count_phrase
 from hearsay.report.export.dot import dot
 from hearsay.report.export.perfetto import perfetto
 from hearsay.report.export.shiviz import shiviz
@@ -117,9 +119,24 @@ def _edn(source: LoadedHistory) -> Iterable[str]:
             " of unknown outcome a new process,"
             " and so loses what the same client had done before"
         )
+    if not header and _has_touching_calls(source.history):
+        print_error(
+            "note: some calls begin at the very time that others end; the order of the lines now"
+            " says that they came after those, so a check of the export may be stricter"
+        )
+    for reason, count in source.left_out:
+        print_error(f"note: the export leaves out {format_count_phrase(count, reason)}")
     if source.traces:
         print_error("note: the nodes' traces are not exported, nor violations that only they show")
     return lines
+
+
+def _has_touching_calls(history: History) -> bool:
+    """Return whether a call begins just as that of another process ends; they are concurrent."""
+    ending_at = defaultdict[int, set[int]](set)
+    for op in history.ops:
+        ending_at[op.completed].add(op.process)
+    return any(ending_at[op.invoked] - {op.process} for op in history.ops)
 
 
 def _csv(source: LoadedHistory) -> Writer:

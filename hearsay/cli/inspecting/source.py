@@ -27,7 +27,8 @@ from hearsay.store.target import history_file, spool_if_pipe
 class LoadedHistory:
     """A history and its origin; a plain file has no ``run`` and no ``traces``.
 
-    ``events`` is the journal, if the history has one.
+    ``events`` is the journal, if the history has one.  ``left_out`` says what of a file it lacks,
+    as ``ParsedHistory.left_out`` does.
     """
 
     name: str
@@ -35,6 +36,7 @@ class LoadedHistory:
     events: Sequence[Event] = ()
     run: RunDirectory | None = None
     traces: Mapping[str, Sequence[NodeEvent]] = field(default_factory=dict)
+    left_out: Sequence[tuple[str, int]] = ()
 
 
 def codec_of(opened: JournalHeader | None) -> Codec:
@@ -63,7 +65,9 @@ def read_source(target: str, store: Path, *, with_traces: bool = False) -> Loade
             raise BadInput(f"{path} contains traces of nodes, not a history; try: {command}")
         with spool_if_pipe(path) as file:
             parsed = read_history(file, codec_of(read_header(file)))
-        return LoadedHistory(name=path.stem, history=parsed.history, events=parsed.events)
+        return LoadedHistory(
+            name=path.stem, history=parsed.history, events=parsed.events, left_out=parsed.left_out
+        )
     run = RunStore(store).find(target)
     journal = read_journal(run.journal)
     return LoadedHistory(

@@ -143,6 +143,29 @@ def test_edn_is_checked_as_the_run_was(store: Path, tmp_path: Path) -> None:
     assert done.returncode == ExitCode.INVALID, done
 
 
+@pytest.mark.parametrize(
+    ("name", "text", "note"),
+    [
+        ("h.txt", "0: write x 1 [0, 4]\n1: read x -> 1 [4, 5]", "a check of the export may be"),
+        ("h.txt", "0: write x 1 [0, 4]\n0: read x -> 1 [4, 5]", ""),
+        (
+            "h.edn",
+            "{:type :invoke :process 0 :f :write :value 1}"
+            "{:type :ok :process 0 :f :write :value 1}"
+            "{:type :invoke :process 0 :f :read} {:type :ok :process 0 :f :read :value nil}",
+            "leaves out 1 read that answered nil",
+        ),
+    ],
+    ids=["touching calls", "one process", "ignored read"],
+)
+def test_an_export_of_a_file_says_what_may_change_its_verdict(
+    tmp_path: Path, name: str, text: str, note: str
+) -> None:
+    (tmp_path / name).write_text(text)
+    printed = hearsay_here("export", tmp_path / name, "--to", "edn", "--out", "-").stderr
+    assert note in printed if note else not printed
+
+
 def test_a_drawing_has_the_evidence_in_the_order_of_real_time(
     store: Path, run: RunDirectory, tmp_path: Path
 ) -> None:
