@@ -33,7 +33,9 @@ from rich.table import Table
 from hearsay.base.garbage_collection import suspend_gc
 from hearsay.base.units import Nanos
 from hearsay.checker.interface.base import Budget
-from hearsay.checker.transactions.check import TransactionResult, analyze, check, columns_of
+from hearsay.checker.transactions.analysis.columns import analyze_columns, columns_of
+from hearsay.checker.transactions.analysis.result import TransactionResult
+from hearsay.checker.transactions.check import check
 from hearsay.checker.transactions.options import DEFAULT_MODELS
 from hearsay.histories.calls.call import Append, Ok, Read, Txn, Write
 from hearsay.histories.cluster.event import Completed, Event, Invoked, JournalHeader
@@ -332,10 +334,12 @@ def _timed(what: str, txns: int, work: Callable[[], str]) -> Measured:
 
 def measure(largest: int, *, journal: bool) -> Iterator[Measured]:
     # Warm up, so that no measurement includes loading the JIT functions.
-    analyze(stale(synthetic(40_000), 400, range(40_000)), "append", DEFAULT_MODELS, Budget())
+    analyze_columns(
+        stale(synthetic(40_000), 400, range(40_000)), "append", DEFAULT_MODELS, Budget()
+    )
     for model in BLIND_MODELS:
-        analyze(blind(10_000, 1_000), "wr", [model], Budget())
-    analyze(columns_of(skewed(SKEWED_TXNS, 0.5, 0.5), "wr"), "wr", BLIND_MODELS, Budget())
+        analyze_columns(blind(10_000, 1_000), "wr", [model], Budget())
+    analyze_columns(columns_of(skewed(SKEWED_TXNS, 0.5, 0.5), "wr"), "wr", BLIND_MODELS, Budget())
     sizes = [size for size in (10_000, 100_000, 1_000_000) if size < largest] + [largest]
     for size in sizes:
         columns = synthetic(size)
@@ -424,11 +428,11 @@ def _checked(path: Path) -> str:
 
 
 def _run_checker(columns: TxnColumns) -> str:
-    return _found(analyze(columns, "append", DEFAULT_MODELS, Budget()))
+    return _found(analyze_columns(columns, "append", DEFAULT_MODELS, Budget()))
 
 
 def _decided(columns: TxnColumns, model: str) -> str:
-    return analyze(columns, "wr", [model], Budget()).answers[model].value
+    return analyze_columns(columns, "wr", [model], Budget()).answers[model].value
 
 
 def _found(result: TransactionResult) -> str:

@@ -29,7 +29,7 @@ THRESHOLDS: Final[dict[str, tuple[int, int]]] = {
     "checker.linearizability.search.compiled.layout._EARLY_MAX": (0, 12),
     "checker.linearizability.search.compiled.steps.INITIAL_STEPS": (16, 2**14),
     "checker.linearizability.weaker.sequential._FIRST_ROUND_STATES_MAX": (1, _NEVER),
-    "checker.transactions.check._ALL_MODELS_TXNS_MAX": (0, _NEVER),
+    "checker.transactions.analysis.single_pass._ALL_MODELS_TXNS_MAX": (0, _NEVER),
     "checker.transactions.jit_dispatch.COMPILE_STEPS_MIN": (0, _NEVER),
     "checker.transactions.polygraph.causal_order.BLOCK_BYTES": (1, _NEVER),
     "checker.transactions.polygraph.refuter.REFUTER_TXNS_MAX": (0, _NEVER),

@@ -11,7 +11,7 @@ from __future__ import annotations
 from collections import defaultdict
 from collections.abc import Collection, Hashable, Iterator, Sequence
 from dataclasses import replace
-from enum import Enum
+from enum import Enum, auto
 from operator import attrgetter
 from typing import Final, NamedTuple, TypeAlias
 
@@ -130,9 +130,11 @@ class Miss(NamedTuple):
         return fast_value_key(self.write.value) in identities_of(elements_of(later.value))
 
     def lasts_through(self, later: Sequence[Access]) -> bool:
-        """Return whether no ``later`` read shows the write, and the last one misses it alike."""
-        is_alike = self.write.is_element or strict_equal(later[-1].value, self.read.value)
-        return is_alike and not any(map(self.write_reappears_in, later))
+        """Return whether no ``later`` read shows the write, and a register ends as it was read."""
+        is_register = not self.write.is_element
+        if is_register and not strict_equal(later[-1].value, self.read.value):
+            return False
+        return not any(map(self.write_reappears_in, later))
 
     def anomaly(self, kind: _MissKind) -> Anomaly:
         """Describe the miss."""
@@ -179,6 +181,20 @@ class Miss(NamedTuple):
         return replace(self.anomaly(_MissKind.LOST), given=being_final(self.read.op))
 
 
+class _Shape(Enum):
+    """The shape of the proof that a headline has."""
+
+    LONG = auto()  # It needs more operations than a missed write does, or some that it hides.
+    CYCLE_OF_THREE = auto()
+    CYCLE_OF_TWO = auto()
+    SHORT_FROM_SEARCH = auto()  # A few operations that are not linearizable.
+    DIRECT = auto()  # Any other short proof, such as that of a dirty read.
+
+
+_REPLACED_BY_ANY_MISS: Final = frozenset({_Shape.LONG, _Shape.CYCLE_OF_THREE})
+_REPLACED_BY_A_LOSS: Final = _REPLACED_BY_ANY_MISS | {_Shape.CYCLE_OF_TWO, _Shape.SHORT_FROM_SEARCH}
+
+
 def with_short_proof(
     verdict: Invalid, history: History, lost: Sequence[Miss], *, in_real_time: bool
 ) -> Invalid:
@@ -206,36 +222,26 @@ def _clearer_proof(
     if in_real_time:
         # Nobody knows which increments a low sum lacks, so a proof must not name one.
         lost = [miss for miss in lost if not isinstance(miss.write.op.call, Increment)]
-    if lost and _loss_is_clearer_than(headline):
+    shape = _shape_of(headline)
+    if lost and shape in _REPLACED_BY_A_LOSS:
         return _proof_of_loss(history, lost, in_real_time=in_real_time)
-    if in_real_time and _any_miss_is_clearer_than(headline):
+    if in_real_time and shape in _REPLACED_BY_ANY_MISS:
         return _proof_of_miss(history, headline.severity)
     return None
 
 
-def _loss_is_clearer_than(headline: Anomaly) -> bool:
-    if headline.kind == _FROM_SEARCH:
-        return True
-    return not _is_short_proof(headline) or _may_follow_from_a_miss(headline)
+def _shape_of(headline: Anomaly) -> _Shape:
+    op_count = len(headline.evidence)
+    is_from_search = headline.kind == _FROM_SEARCH
+    rests_on_hidden_answers = is_from_search and bool(headline.given)
+    if rests_on_hidden_answers or not 0 < op_count <= _PROOF_OPS_MAX:
+        return _Shape.LONG
 
-
-def _any_miss_is_clearer_than(headline: Anomaly) -> bool:
-    if not _is_short_proof(headline):
-        return True
-    return _may_follow_from_a_miss(headline) and len(headline.evidence) > _SHORTEST_CYCLE
-
-
-def _is_short_proof(anomaly: Anomaly) -> bool:
-    """Return whether ``anomaly`` proves itself with a few operations."""
-    if anomaly.kind == _FROM_SEARCH and anomaly.given:
-        return False  # It also rests on answers that it does not show.
-    return 0 < len(anomaly.evidence) <= _PROOF_OPS_MAX
-
-
-def _may_follow_from_a_miss(anomaly: Anomaly) -> bool:
-    """Return whether ``anomaly`` is between transactions, as a cycle is, but no dirty read."""
-    is_between_txns = anomaly.has_legend and len(anomaly.evidence) > 1
-    return is_between_txns and anomaly.kind not in _DIRTY_READS
+    # Any anomaly between transactions counts as a cycle, unless no missed write can cause it.
+    is_between_txns = headline.has_legend and op_count > 1
+    if is_between_txns and headline.kind not in _DIRTY_READS:
+        return _Shape.CYCLE_OF_THREE if op_count > _SHORTEST_CYCLE else _Shape.CYCLE_OF_TWO
+    return _Shape.SHORT_FROM_SEARCH if is_from_search else _Shape.DIRECT
 
 
 def _proof_of_miss(history: History, severity: Severity) -> Anomaly | None:
@@ -262,8 +268,9 @@ def _proof_of_loss(history: History, lost: Sequence[Miss], *, in_real_time: bool
 def _sorted_before(proof: Anomaly, headline: Anomaly, history: History) -> Anomaly:
     """Return ``proof`` with a time by which it is sorted before ``headline``, if it needs one.
 
-    Equally severe anomalies are sorted by time.  So the proof takes a time just before that of
-    ``headline``, but is still shown at its own read.
+    Equally severe anomalies are sorted by their ``at``.  Suppose that ``headline`` shows at 4 s,
+    and the read of the proof ends at 6 s.  The proof then gets an ``at`` of 1 ns before 4 s, only
+    to be sorted first.  It is still shown at 6 s, which goes into ``until`` and ``span``.
     """
     seen_ns = visible_at(proof, history) or 0
     headline_ns = visible_at(headline, history)
@@ -281,8 +288,8 @@ def with_proof(verdict: Invalid, proof: Anomaly, headline: Anomaly) -> Invalid:
         # another bug, such as a stale read, or it would be hidden if that one is known.  A symptom
         # such as "impossible-read" names no other bug, so it stays.
         is_loss = proof.severity is Severity.LOSS
-        keeps_symptom = not is_loss or headline.symptom.startswith(IMPOSSIBLE)
-        symptom = headline.symptom if keeps_symptom else LOST_WRITE
+        is_impossible = headline.symptom.startswith(IMPOSSIBLE)
+        symptom = LOST_WRITE if is_loss and not is_impossible else headline.symptom
         proof = replace(proof, kind=headline.kind, symptom=symptom, source=headline.source)
     return replace(verdict, anomalies=(proof, *verdict.anomalies))
 

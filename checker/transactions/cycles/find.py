@@ -77,6 +77,8 @@ _FIRST_EXAMPLE_FACTOR: Final = 8
 
 _WORK_UNLIMITED: Final = 1 << 55
 _LENGTH_UNLIMITED: Final = 1 << 30
+_LENGTH_MIN: Final = 2
+"""A cycle of this many dependencies is short enough to end the search for a shorter one."""
 
 _ADYA: Final = (G0, G1C, G_SINGLE, G_NONADJACENT, G2_ITEM)
 """Adya's classes of cycles, from the worst to the mildest."""
@@ -140,13 +142,13 @@ class _CyclicSubgraph:
         is_cyclic = np.zeros(graph.node_count, dtype=np.bool_)
         is_cyclic[src] = is_cyclic[dst] = True
         nodes = np.flatnonzero(is_cyclic)
-        number = np.cumsum(is_cyclic) - 1
-        self.src: Int64s = number[src]
-        self.dst: Int64s = number[dst]
+        node_of_original = np.cumsum(is_cyclic) - 1
+        self.src: Int64s = node_of_original[src]
+        self.dst: Int64s = node_of_original[dst]
         self.kind = graph.kind[cyclic].astype(np.int64)
         self.key = graph.key[cyclic]
         self.node_count = len(nodes)
-        self.original_node = nodes
+        self.original_of_node = nodes
         self.auxiliary = nodes >= graph.txn_count
         self.reads_only = np.zeros(self.node_count, dtype=np.uint8)
         is_txn = ~self.auxiliary
@@ -405,16 +407,18 @@ class _CycleSearch:
                     self.undecided.append(cycle_class.name)
                 return
 
-            edges = _simple_cycle(cycle_class, self._as_cycle_edges(path))
-            cycle = Cycle(_specific_name(cycle_class, edges), edges)
-            # The walk may reduce to a cycle of a worse class, which may have been found already.
-            if cycle not in self.found:
-                self.found.append(cycle)
-
+            self._add_example(cycle_class, path)
             shown[subgraph.src[path]] = 1
             avoid[subgraph.src[path]] = 1
             examples += 1
             limits = limits.after_example(work)
+
+    def _add_example(self, cycle_class: CycleClass, path: Sequence[int]) -> None:
+        edges = _simple_cycle(cycle_class, self._as_cycle_edges(path))
+        cycle = Cycle(_specific_name(cycle_class, edges), edges)
+        # The walk may reduce to a cycle of a worse class, which may have been found already.
+        if cycle not in self.found:
+            self.found.append(cycle)
 
     def _work_limits(self, *, must_exist: bool, is_requested: bool) -> _WorkLimits:
         limit = _WORK_MAX * (len(self._subgraph.src) + _EDGES_MIN)
@@ -454,7 +458,8 @@ class _CycleSearch:
                 # From now on, only a shorter cycle is of interest.
                 length_max = int(distance[vertex]) - 1
                 best = [int(edge), *self._path_to(vertex, tree, states)]
-            if length_max < 2 or work_done >= (limits.to_improve if best else limits.to_find):
+            work_max = limits.to_improve if best else limits.to_find
+            if length_max < _LENGTH_MIN or work_done >= work_max:
                 break
         return best, work_done
 
@@ -481,8 +486,8 @@ class _CycleSearch:
                 continue
             dependencies.append(
                 CycleEdge(
-                    src=int(subgraph.original_node[subgraph.src[first_edge]]),
-                    dst=int(subgraph.original_node[subgraph.dst[edge]]),
+                    src=int(subgraph.original_of_node[subgraph.src[first_edge]]),
+                    dst=int(subgraph.original_of_node[subgraph.dst[edge]]),
                     kind=int(subgraph.kind[first_edge]),
                     key=int(subgraph.key[first_edge]),
                 )
@@ -501,17 +506,21 @@ def _simple_cycle(cycle_class: CycleClass, edges: tuple[CycleEdge, ...]) -> tupl
         return classify_cycle(part) != wanted
 
     # A walk that visits a transaction twice falls into two cycles there. Keep the better one.
-    while True:
-        seen: dict[int, int] = {}
-        for index, edge in enumerate(edges):
-            if edge.src in seen:
-                inner = edges[seen[edge.src] : index]
-                outer = edges[: seen[edge.src]] + edges[index:]
-                edges = min(inner, outer, key=lambda part: (loses_its_class(part), len(part)))
-                break
-            seen[edge.src] = index
-        else:
-            return edges
+    while (visits := _first_repeated_visit(edges)) is not None:
+        first, second = visits
+        inner, outer = edges[first:second], edges[:first] + edges[second:]
+        edges = min(inner, outer, key=lambda part: (loses_its_class(part), len(part)))
+    return edges
+
+
+def _first_repeated_visit(edges: Sequence[CycleEdge]) -> tuple[int, int] | None:
+    """Return the positions of the first two edges that leave the same transaction, if any do."""
+    position_of_txn: dict[int, int] = {}
+    for position, edge in enumerate(edges):
+        if edge.src in position_of_txn:
+            return position_of_txn[edge.src], position
+        position_of_txn[edge.src] = position
+    return None
 
 
 def _specific_name(cycle_class: CycleClass, edges: Sequence[CycleEdge]) -> str:

@@ -15,6 +15,7 @@ import numpy as np
 from numpy.typing import NDArray
 
 from hearsay.checker.transactions.common_jit import (
+    INITIAL_STATE,
     WW,
     WW_INFERRED,
     EdgeList,
@@ -184,3 +185,11 @@ def densify(numbers: Int64s) -> Int64s:
         return numbers
     dense: Int64s = np.unique(numbers, return_inverse=True)[1].astype(np.int64)
     return dense
+
+
+def only_writer(inferred: Inferred, version: int) -> int | None:
+    """Return the row of the writer of ``version``, unless it has none or several."""
+    writes = inferred.writes
+    if version == INITIAL_STATE or writes.repeated[version] or writes.writer[version] < 0:
+        return None
+    return int(writes.txn_of[writes.writer[version]])

@@ -7,6 +7,14 @@ one order of their starts and commits settles them all: each saw the last write 
 A read is *open* here if the order is left to decide which write it saw, and a *choice* is the
 number of that question in ``Ambiguity``. A delete is *blind* if its transaction had not read the
 key. Such a delete may have been *idle*: it found no row, and so wrote nothing.
+
+Four more things are known by their numbers, and an array ``x_of_y`` has the x of each y:
+
+  step      A micro-operation of the original history.
+  sighting  A value that an ambiguous read returned (see ``Ambiguity``).
+  read      An open read, as in ``OpenReads``.  These are some of the sightings.
+  write     A write that the order must place, as in ``Accesses``.  The initial state of a key is
+            one, too; its step is ``INITIAL_WRITER``.
 """
 
 from __future__ import annotations
@@ -36,11 +44,12 @@ from hearsay.checker.transactions.polygraph.problem import (
     OrderKind,
     Polygraph,
     accesses_of,
+    initial_txn,
     polygraph_of,
 )
 from hearsay.checker.transactions.polygraph.shrink import minimal_subset
 from hearsay.checker.transactions.polygraph.solve import SearchResult, Solution, find_order
-from hearsay.histories.columns.columns import Bools, Int64s
+from hearsay.histories.columns.columns import Bools, Int32s, Int64s
 from hearsay.histories.columns.txn_columns import FAILED, WRITE, TxnColumns
 
 
@@ -86,8 +95,7 @@ class OpenReadSolver:
         resolved = infer(ambiguity.resolve(self._decided_deletes))
         self._resolved = _with_possible_sources_committed(resolved, original)
         self._accesses = accesses_of(self._resolved, is_list_append=False)
-        self._write_steps = _steps_behind(self._accesses, original)
-        """The micro-operation of each write in ``_accesses``, or ``INITIAL_WRITER``."""
+        self._step_of_write = _step_of_each_write(self._accesses, original)
 
         is_open = self._open_sightings(left_out)
         self._choice_of_read = ambiguity.choice_of_sighting[is_open]
@@ -115,17 +123,21 @@ class OpenReadSolver:
 
     def _open_reads(self, is_open: Bools) -> OpenReads:
         columns = self._original.columns
-        reads = self._ambiguity.step_of_sighting[is_open]
+        step_of_read = self._ambiguity.step_of_sighting[is_open]
         return OpenReads(
-            reader=self._ambiguity.txn_of[reads],
-            key=columns.key[reads],
+            reader=self._ambiguity.txn_of[step_of_read],
+            key=columns.key[step_of_read],
             value=columns.seen[self._ambiguity.seen_index[is_open]],
-            written=np.where(
-                self._write_steps == INITIAL_WRITER,
-                columns.reset[self._accesses.key],
-                columns.argument[self._write_steps],
-            ),
+            value_of_write=self._value_of_each_write(),
         )
+
+    def _value_of_each_write(self) -> Int32s:
+        columns = self._original.columns
+        is_initial = self._step_of_write == INITIAL_WRITER
+        value_of_write = np.empty(len(is_initial), dtype=np.int32)
+        value_of_write[is_initial] = columns.reset[self._accesses.key[is_initial]]
+        value_of_write[~is_initial] = columns.argument[self._step_of_write[~is_initial]]
+        return value_of_write
 
     def _polygraph(self, graph: Graph, ignored_edges: tuple[int, ...]) -> Polygraph:
         known = polygraph_of(
@@ -137,7 +149,7 @@ class OpenReadSolver:
         )
 
         # A write that was confirmed before a final read must commit before that read begins.
-        is_in_problem = np.isin(self._before_final.write, self._write_steps)
+        is_in_problem = np.isin(self._before_final.write, self._step_of_write)
         writer = self._ambiguity.txn_of[self._before_final.write[is_in_problem]]
         reader = self._ambiguity.txn_of[self._before_final.read[is_in_problem]]
         src = np.append(known.src, known.commit[writer])
@@ -149,10 +161,12 @@ class OpenReadSolver:
         answer, position = self._find_order(budget)
         if position is None:
             return OpenReadResult(answer)
-        writes = self._write_steps[self._last_writes(position)]
-        seen = dict(zip(self._choice_of_read.tolist(), writes.tolist(), strict=True))
-        choices = enumerate(self._ambiguity.candidates_of_choice)
-        decisions = {choice: seen.get(choice, candidates[0]) for choice, candidates in choices}
+        source_of_read = self._source_of_each_read(position).tolist()
+        source_of_choice = dict(zip(self._choice_of_read.tolist(), source_of_read, strict=True))
+        decisions = {
+            choice: source_of_choice.get(choice, candidates[0])
+            for choice, candidates in enumerate(self._ambiguity.candidates_of_choice)
+        }
         return OpenReadResult(answer, decisions)
 
     def _find_order(self, budget: Budget) -> SearchResult:
@@ -182,8 +196,8 @@ class OpenReadSolver:
             if matters[writes.txn_of[delete]]
         ]
 
-    def _last_writes(self, position: Int64s) -> Int64s:
-        """Return the write that each open read sees if each moment u is at ``position[u]``."""
+    def _source_of_each_read(self, position: Int64s) -> Int64s:
+        """Return the step whose write each open read sees if moment u is at ``position[u]``."""
         problem, reads, size = self._problem, self._reads, len(position)
         # Pack (key, position) into one number, so that one binary search finds the last write of a
         # read's key before that read.
@@ -194,44 +208,52 @@ class OpenReadSolver:
         read_at = reads.key * np.int64(size) + position[problem.begin[reads.reader]]
         by_time = np.argsort(written_at)
         # Every key has a write before all reads: its initial state.
-        last: Int64s = by_time[np.searchsorted(written_at[by_time], read_at) - 1]
-        return last
+        write_of_read = by_time[np.searchsorted(written_at[by_time], read_at) - 1]
+        source_of_read: Int64s = self._step_of_write[write_of_read]
+        return source_of_read
 
     def counterexample(self, budget: Budget) -> Decisions:
         """If there is no order, return likely writes for a few reads that cause that."""
-        reads = self._reads
 
-        def order_for(some: Sequence[int]) -> SearchResult:
-            at = list(some)
-            part = OpenReads(reads.reader[at], reads.key[at], reads.value[at], reads.written)
-            return find_order(replace(self._problem, open_reads=part), budget)
+        def has_no_order(reads: Sequence[int]) -> bool:
+            return self._order_for(reads, budget).answer is Solution.NO_ORDER
 
-        def fails(some: Sequence[int]) -> bool:
-            return order_for(some).answer is Solution.NO_ORDER
-
-        needed = minimal_subset(range(len(self._choice_of_read)), fails, budget.deadline)
+        needed = minimal_subset(range(len(self._choice_of_read)), has_no_order, budget.deadline)
         decided = dict(self._decided_deletes)
-
-        # All but the last of these reads can be explained, and the proof is clearest if they are.
         if needed:
-            position = order_for(needed[:-1]).position
-            if position is not None:
-                writes = self._write_steps[self._last_writes(position)]
-                decided |= {self._choice_of_read.item(at): writes.item(at) for at in needed[:-1]}
+            # All but the last of these reads can be explained, and the proof is clearest that way.
+            decided |= self._decisions_that_explain(needed[:-1], budget)
+        return self._with_likeliest_sources(decided, needed)
 
-        # Each remaining read gets its likeliest source.
-        todo = list(needed)
+    def _order_for(self, reads: Sequence[int], budget: Budget) -> SearchResult:
+        """Search for an order that explains ``reads``, whatever the other open reads saw."""
+        return find_order(replace(self._problem, open_reads=self._reads.take(list(reads))), budget)
+
+    def _decisions_that_explain(self, reads: Sequence[int], budget: Budget) -> Decisions:
+        """Decide ``reads`` as an order for them implies; decide nothing if none is found."""
+        position = self._order_for(reads, budget).position
+        if position is None:
+            return {}
+        source_of_read = self._source_of_each_read(position)
+        return {self._choice_of_read.item(read): source_of_read.item(read) for read in reads}
+
+    def _with_likeliest_sources(self, fixed: Decisions, reads: Sequence[int]) -> Decisions:
+        """Return ``fixed`` with the likeliest source for each of ``reads`` that it leaves open."""
+        decided = dict(fixed)
+        todo = list(reads)
         while todo:
-            at = todo.pop()
-            if (choice := self._choice_of_read.item(at)) in decided:
+            read = todo.pop()
+            if (choice := self._choice_of_read.item(read)) in decided:
                 continue
             decided[choice] = source = self._ambiguity.candidates_of_choice[choice][0]
-            is_idle_delete = source != INITIAL_WRITER and source not in self._write_steps
-            if is_idle_delete:
-                # The source is a delete whose transaction had read nil there, so it is no write of
-                # the problem.  That read needs a source, too.
-                todo += self._open_reads_of(self._ambiguity.txn_of[source], reads.key[at])
+            if not self._is_write_of_problem(source):
+                # The source is a delete whose transaction had read nil there.  That read needs a
+                # source, too.
+                todo += self._open_reads_of(self._ambiguity.txn_of[source], self._reads.key[read])
         return decided
+
+    def _is_write_of_problem(self, step: int) -> bool:
+        return step == INITIAL_WRITER or step in self._step_of_write
 
     def _open_reads_of(self, txn: int, key: int) -> list[int]:
         is_match = (self._reads.reader == txn) & (self._reads.key == key)
@@ -239,8 +261,8 @@ class OpenReadSolver:
         return matches
 
 
-def _possible_writes(original: Inferred) -> Int64s:
-    """Return the writes of the transactions that did not fail."""
+def _possible_write_steps(original: Inferred) -> Int64s:
+    """Return the steps that write, in the transactions that did not fail."""
     columns = original.columns
     has_failed = columns.outcome[original.writes.txn_of] == FAILED
     return np.flatnonzero((columns.f == WRITE) & ~has_failed)
@@ -251,28 +273,30 @@ def _with_possible_sources_committed(resolved: Inferred, original: Inferred) -> 
 
     That does no harm, because it can always commit after all others.
     """
-    writes = _possible_writes(original)
-    repeated_writes = writes[original.writes.repeated[original.columns.argument[writes]] == 1]
+    steps = _possible_write_steps(original)
+    repeating_steps = steps[original.writes.repeated[original.columns.argument[steps]] == 1]
     committed = resolved.committed.copy()
-    committed[original.writes.txn_of[repeated_writes]] = 1
+    committed[original.writes.txn_of[repeating_steps]] = 1
     return replace(resolved, committed=committed)
 
 
-def _steps_behind(accesses: Accesses, original: Inferred) -> Int64s:
+def _step_of_each_write(accesses: Accesses, original: Inferred) -> Int64s:
     """Return the step of ``original`` that made each write of ``accesses``.
 
     The two are matched by their transaction and their key, which are packed into one number.
     """
     columns, writes = original.columns, original.writes
-    possible = _possible_writes(original)
+    possible = _possible_write_steps(original)
     final = possible[writes.final[possible] == 1]
-    packed = writes.txn_of[final].astype(np.int64) * len(columns.keys) + columns.key[final]
-    wanted = accesses.writer.astype(np.int64) * len(columns.keys) + accesses.key
+    pair_of_final = writes.txn_of[final].astype(np.int64) * len(columns.keys) + columns.key[final]
+    pair_of_write = accesses.writer.astype(np.int64) * len(columns.keys) + accesses.key
+    by_pair = np.argsort(pair_of_final)
 
-    # The initial state is the last transaction, so its writes land behind the end.
-    order = np.argsort(packed)
-    steps: Int64s = np.append(final[order], INITIAL_WRITER)[np.searchsorted(packed[order], wanted)]
-    return steps
+    has_step = accesses.writer != initial_txn(accesses)
+    matches = by_pair[np.searchsorted(pair_of_final[by_pair], pair_of_write[has_step])]
+    step_of_write = np.full(len(has_step), INITIAL_WRITER, dtype=np.int64)
+    step_of_write[has_step] = final[matches]
+    return step_of_write
 
 
 def _with_stale_readers(graph: Graph, inferred: Inferred) -> Graph:

@@ -94,17 +94,23 @@ class OpenReads(NamedTuple):
     Attributes:
         reader, key, value: The transaction and the key of each read, and a number for its answer.
             The reads are sorted by their transaction.
-        written: The number for the value of each write in ``Accesses``.
+        value_of_write: The number for the value of each write in ``Accesses``.
     """
 
     reader: Int32s
     key: Int32s
     value: Int32s
-    written: Int32s
+    value_of_write: Int32s
+
+    def take(self, reads: list[int]) -> OpenReads:
+        """Return only the reads with these numbers."""
+        return self._replace(
+            reader=self.reader[reads], key=self.key[reads], value=self.value[reads]
+        )
 
 
 _NONE: Final = np.empty(0, dtype=np.int32)
-_NO_OPEN_READS: Final = OpenReads(reader=_NONE, key=_NONE, value=_NONE, written=_NONE)
+_NO_OPEN_READS: Final = OpenReads(reader=_NONE, key=_NONE, value=_NONE, value_of_write=_NONE)
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -230,7 +230,7 @@ class _OrderTheory:
         writer, initial = graph.accesses.writer, initial_txn(graph.accesses)
         reader, key = reads.reader.item(read), reads.key[read]
         of_key = slice(*np.searchsorted(graph.accesses.key, (key, key + 1)))
-        sources = writer[of_key][reads.written[of_key] == reads.value[read]]
+        sources = writer[of_key][reads.value_of_write[of_key] == reads.value[read]]
 
         read_begin = graph.begin.item(reader)
         wrong_commit = graph.commit.item(writer.item(write))

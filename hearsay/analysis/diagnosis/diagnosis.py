@@ -111,11 +111,10 @@ def _allow_for_garbled_answers(verdict: Invalid) -> Invalid:
 
     has_loss = any(anomaly.severity is Severity.LOSS for anomaly in verdict.anomalies)
     suspects_set_up = any(anomaly.hint for anomaly in unwritten)  # Such as data of an earlier run.
-    return replace(
-        verdict,
-        loss="" if has_loss or suspects_set_up else verdict.loss,
-        anomalies=tuple(map(_with_hint_at_garbled_answers, verdict.anomalies)),
-    )
+    loss_count_is_unreliable = has_loss or suspects_set_up
+    if loss_count_is_unreliable:
+        verdict = replace(verdict, loss="")
+    return replace(verdict, anomalies=tuple(map(_with_hint_at_garbled_answers, verdict.anomalies)))
 
 
 def diagnose_by_faults(
@@ -220,27 +219,39 @@ def culprit_of(anomaly: Anomaly, answered: Sequence[Op]) -> Op | None:
 
 
 def _apply_diagnosis(diagnosis: Diagnosis, anomaly: Anomaly, *, is_leading: bool) -> Anomaly:
-    description, nodes, at_ns, rule, hint, candidates = diagnosis
-    description = join_sentences(anomaly.diagnosis, description)
-    anomaly = replace(anomaly, diagnosis=description, candidates=tuple(candidates))
-    if anomaly.evidence:  # An anomaly that cites operations keeps its own nodes.
-        nodes = anomaly.nodes or nodes
-    elif not is_leading:
+    anomaly = replace(
+        anomaly,
+        diagnosis=join_sentences(anomaly.diagnosis, diagnosis.description),
+        candidates=tuple(diagnosis.candidates),
+    )
+    cites_ops = bool(anomaly.evidence)
+    if not cites_ops and not is_leading:
         # Suppose that n1 loses an entry at 5 s, and crashes because of that at 9 s.  If we moved
         # the crash back to a fault at 4 s, it would look like the cause of the loss.
         return anomaly
 
-    if at_ns is not None:
-        # A stall that began even earlier than the diagnosis knows is still shown where it began.
-        span = anomaly.span if anomaly.span and anomaly.span.at_ns < at_ns else None
-        # From now on ``at`` is the time of the cause, and ``until`` that of the symptom.
-        anomaly = replace(anomaly, at=at_ns, until=anomaly.at, span=span)
+    if diagnosis.at is not None:
+        anomaly = _moved_to_cause(anomaly, diagnosis.at)
+    keeps_own_nodes = cites_ops and bool(anomaly.nodes)
+    if diagnosis.nodes and not keeps_own_nodes:
+        anomaly = replace(anomaly, nodes=diagnosis.nodes)
     return replace(
-        anomaly,
-        nodes=nodes or anomaly.nodes,
-        rule=rule or anomaly.rule,
-        hint=hint or anomaly.hint,
+        anomaly, rule=diagnosis.rule or anomaly.rule, hint=diagnosis.hint or anomaly.hint
     )
+
+
+def _moved_to_cause(anomaly: Anomaly, cause_ns: int) -> Anomaly:
+    """Return ``anomaly`` with the time of its cause in ``at``, and of its symptom in ``until``."""
+    # A stall that began even earlier than the diagnosis knows is still shown where it began.
+    span = anomaly.span if anomaly.span and anomaly.span.at_ns < cause_ns else None
+    return replace(anomaly, at=cause_ns, until=anomaly.at, span=span)
+
+
+def _symptom_time(anomaly: Anomaly, history: History) -> int | None:
+    """Return when ``anomaly`` showed, whether or not it has been moved to its cause."""
+    if anomaly.span:
+        return anomaly.span.at_ns
+    return anomaly.until or visible_at(anomaly, history)
 
 
 def _with_hint_at_garbled_answers(anomaly: Anomaly) -> Anomaly:
@@ -254,11 +265,7 @@ def _with_hint_at_garbled_answers(anomaly: Anomaly) -> Anomaly:
 
 
 def _is_before_faults(anomaly: Anomaly, history: History) -> bool:
-    if anomaly.span:
-        symptom_ns: int | None = anomaly.span.at_ns
-    else:  # ``until`` has the time of the symptom, if a diagnosis has moved ``at`` to the cause.
-        symptom_ns = anomaly.until or visible_at(anomaly, history)
-
+    symptom_ns = _symptom_time(anomaly, history)
     if symptom_ns is None:
         return False
     return all(symptom_ns < fault.began - FAULT_ONSET_SLACK_NS for fault in history.faults)
@@ -278,16 +285,21 @@ def _hint(anomaly: Anomaly, history: History) -> str:
         return (
             "no read found any value, so make sure that your client reads the keys that it writes"
         )
-    if not _reads_unwritten_value(anomaly) or not _is_before_faults(anomaly, history):
-        return ""
+    if _reads_unwritten_value(anomaly) and _is_before_faults(anomaly, history):
+        return _hint_at_leftovers(anomaly, history)
+    return ""
 
-    # The keys held values before anybody wrote to them, and no fault can be the reason.
-    seen = set(map(describe_value, infer_initial_values(history, before_writes=True).values()))
-    if not seen and not anomaly.elements:  # A write replaces an old value, but not old elements.
+
+def _hint_at_leftovers(anomaly: Anomaly, history: History) -> str:
+    """Say why keys may have held values before anybody wrote to them; "" if none did."""
+    initial_values = infer_initial_values(history, before_writes=True).values()
+    # A write replaces an old value, but not old elements, so those may show after writes too.
+    leftovers = {*map(describe_value, initial_values), *anomaly.elements}
+    if not leftovers:
         return ""
-    seen |= set(anomaly.elements)
-    if len(seen) == 1 and seen <= _ZEROS:
-        return f"a key that was never written must be read as null (None), not as {min(seen)}"
+    if len(leftovers) == 1 and leftovers <= _ZEROS:
+        (zero,) = leftovers
+        return f"a key that was never written must be read as null (None), not as {zero}"
     return (
         "the data may be left from an earlier run. Keep it in node.directory, which is new for each"
         " run, or delete it in setup()"

@@ -13,7 +13,8 @@ from collections.abc import Callable, Collection
 from functools import partial
 
 from hearsay.checker.interface.base import Budget
-from hearsay.checker.transactions.check import TransactionResult, analyze, columns_of
+from hearsay.checker.transactions.analysis.columns import analyze_columns, columns_of
+from hearsay.checker.transactions.analysis.result import TransactionResult
 from hearsay.checker.transactions.consistency_models import (
     ALLOW_PHANTOMS,
     IMPLIES,
@@ -96,7 +97,7 @@ def checked(
     history: History, *, lists: bool, models: Collection[str] = _DEFINITIONS
 ) -> TransactionResult:
     workload = "append" if lists else "wr"
-    return analyze(columns_of(history, workload), workload, models, Budget())
+    return analyze_columns(columns_of(history, workload), workload, models, Budget())
 
 
 def against_brute_force(seeds: range, *, lists: bool) -> Counter[str]:

@@ -10,7 +10,7 @@ import pytest
 
 from hearsay.checker.interface.base import Budget
 from hearsay.checker.interface.key_assumptions import KeyAssumptions
-from hearsay.checker.transactions.check import analyze
+from hearsay.checker.transactions.analysis.columns import analyze_columns
 from hearsay.histories.columns.txn_columns import to_txn_columns
 from hearsay.histories.text.notation_parser import parse_history
 from tests.checker.transactions.differential import checked
@@ -87,7 +87,7 @@ def test_true_assumptions_about_registers_blame_nobody_wrongly(
             (KeyAssumptions(sequential_keys=True), informed),
             (KeyAssumptions(linearizable_keys=True), informed),
         ):
-            out.update(analyze(columns, "wr", (), Budget(), assumed).ruled_out)
+            out.update(analyze_columns(columns, "wr", (), Budget(), assumed).ruled_out)
     assert informed[kept] == 0
     assert database is Database or informed["serializable"] > blind["serializable"]
 
@@ -98,7 +98,7 @@ def test_an_intermediate_version_has_no_successor_by_its_own_writer() -> None:
         1: read x -> 1                             [0, 4]
         1: read x -> 2                             [5, 9]"""
     columns = to_txn_columns(parse_history(text).ops, is_list_append=False)
-    result = analyze(columns, "wr", (), Budget(), KeyAssumptions(linearizable_keys=True))
+    result = analyze_columns(columns, "wr", (), Budget(), KeyAssumptions(linearizable_keys=True))
     assert {finding.kind for finding in result.findings} == {"G1b"}
 
 

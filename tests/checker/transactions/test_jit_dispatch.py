@@ -8,8 +8,8 @@ import numpy as np
 import pytest
 
 from hearsay.checker.interface.base import Budget
-from hearsay.checker.transactions import check as checking
 from hearsay.checker.transactions import jit_dispatch
+from hearsay.checker.transactions.analysis.columns import analyze_columns
 from hearsay.checker.transactions.cycles import graph
 from hearsay.checker.transactions.inference.lists import infer_from_lists
 from hearsay.checker.transactions.polygraph.decide import ORDER_SPECS
@@ -31,9 +31,9 @@ def test_compiled_and_plain_jit_functions_check_alike(
         columns = to_txn_columns(ops, is_list_append=lists)
         monkeypatch.setattr(jit_dispatch, "COMPILE_STEPS_MIN", 1 << 60)
         jit_dispatch._compiled.cache_clear()
-        plain = checking.analyze(columns, workload, ORDER_SPECS, Budget())
+        plain = analyze_columns(columns, workload, ORDER_SPECS, Budget())
         monkeypatch.setattr(jit_dispatch, "COMPILE_STEPS_MIN", 0)
-        compiled = checking.analyze(columns, workload, ORDER_SPECS, Budget())
+        compiled = analyze_columns(columns, workload, ORDER_SPECS, Budget())
         assert plain.findings == compiled.findings
         assert plain.ruled_out == compiled.ruled_out
         assert graph.cyclic_edge_mask(plain.inferred.graph).tolist() == (

@@ -14,7 +14,8 @@ from msgspec import structs
 from benchmarks.transactions import skewed
 from hearsay.base.units import Nanos
 from hearsay.checker.interface.base import Budget, no_deadline
-from hearsay.checker.transactions.check import check, columns_of
+from hearsay.checker.transactions.analysis.columns import columns_of
+from hearsay.checker.transactions.check import check
 from hearsay.checker.transactions.common_jit import PROCESS, REALTIME
 from hearsay.checker.transactions.cycles.graph import adjacency, topological_order
 from hearsay.checker.transactions.inference.client_orders import with_client_orders

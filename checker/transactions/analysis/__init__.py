@@ -1,0 +1,1 @@
+"""The steps of ``transactions/check.py``, from the arrays of a history to its verdict."""
