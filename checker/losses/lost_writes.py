@@ -96,10 +96,8 @@ def with_losses(
 
 
 def _find_losses(history: History, order: WriteOrder, *, allows_dirty_reads: bool) -> _Losses:
-    witnesses: dict[int, Op] = {}  # All keys share this table.
-    key_histories = _key_histories(history, witnesses, in_sessions=order == "session")
-    if not allows_dirty_reads:
-        witnesses.update(_witnesses(key_histories.values()))
+    key_histories = _key_histories(history, in_sessions=order == "session")
+    witnesses = {} if allows_dirty_reads else _witnesses(key_histories.values())
 
     are_finals_marked = marks_final_reads(history)
     losses = _Losses()
@@ -109,7 +107,8 @@ def _find_losses(history: History, order: WriteOrder, *, allows_dirty_reads: boo
         late_reads = key_history.late_reads
         candidates = (seen.op for seen in late_reads.values())
         finals = final_reads(candidates, history, are_marked=are_finals_marked)
-        losses.check_key(key, key_history, [late_reads[op.index] for op in finals], order)
+        final_values = [late_reads[op.index] for op in finals]
+        losses.add(_KeyCheck(key, key_history, final_values, witnesses), order)
     return losses
 
 
@@ -155,20 +154,19 @@ class _Losses(Struct):
     acknowledged_lost: int = 0
     nouns: dict[str, None] = field(default_factory=dict)
 
-    def check_key(
-        self, key: str, key_history: _KeyHistory, final_values: Sequence[_Seen], order: WriteOrder
-    ) -> None:
+    def add(self, check: _KeyCheck, order: WriteOrder) -> None:
         """Add the losses of one key, if it is a set, a list, a counter or a register."""
+        key_history = check.key_history
         if key_history.is_collection():
             noun = "additions" if key_history.consists_of(Add) else "appends"
-            missed = list(key_history.missing_elements(final_values))
+            missed = list(check.missing_elements())
         elif key_history.consists_of(Increment):
             noun = "increments"
-            missed = key_history.missing_increments(final_values)
+            missed = check.missing_increments()
         elif key_history.consists_of(Write, CompareAndSet, Put):
             noun = "writes"
-            missed = list(key_history.missing_writes(final_values, order))
-            self.diverged += key_history.divergence(key, final_values)
+            missed = list(check.missing_writes(order))
+            self.diverged += check.divergence()
         else:
             return
 
@@ -177,7 +175,7 @@ class _Losses(Struct):
         self.acknowledged_lost += sum(isinstance(write.outcome, Ok) for write, _ in missed)
         self.count += len(missed)
         room = SHOWN_MAX - len(self.shown)
-        self.shown += [key_history.describe_miss(key, *miss) for miss in missed[:room]]
+        self.shown += [check.describe_miss(*miss) for miss in missed[:room]]
 
     def verdict(self) -> Invalid | None:
         """Return the verdict on the losses, or else on the disagreements, if there are any."""
@@ -211,7 +209,6 @@ class _KeyHistory(Struct):
 
     Attributes:
         initial: The value with which it began.
-        witnesses: The result of ``_witnesses``, which all keys share.
         writes: The steps that may have changed it.
         late_reads: The reads since ``History.last_reads_from``, by ``Op.index``.
         overwrites_of: For the ``value_key`` of a value, the writes whose clients knew of it.
@@ -219,7 +216,6 @@ class _KeyHistory(Struct):
     """
 
     initial: Value
-    witnesses: Mapping[int, Op]
     writes: list[_Step] = field(default_factory=list)
     late_reads: dict[int, _Seen] = field(default_factory=dict)
     overwrites_of: dict[Hashable, list[_Overwrite]] = field(default_factory=dict)
@@ -273,7 +269,7 @@ class _KeyHistory(Struct):
 
     def _values_of_unknown_writes(self) -> dict[Hashable, Op]:
         """Map each value that only one call wrote, and with an unknown outcome, to that call."""
-        writers = self._writers()
+        writers = self.writers_by_value()
         values = {}
         for step in self.writes:
             if isinstance(step.op.outcome, Ok):
@@ -283,28 +279,74 @@ class _KeyHistory(Struct):
                 values[fast_value_key(value)] = step.op
         return values
 
-    def missing_elements(self, final_values: Sequence[_Seen]) -> Iterator[_Missed]:
+    def is_initial(self, value: Value) -> bool:
+        return value is None or strict_equal(value, self.initial)
+
+    def writers_by_value(self) -> dict[Hashable, list[Op]]:
+        writers: dict[Hashable, list[Op]] = {}
+        for step in self.writes:
+            writers.setdefault(value_key(written_value(step.call)), []).append(step.op)
+        return writers
+
+    def overwriters(self, value: Value, writers: dict[Hashable, list[Op]]) -> set[int]:
+        """Return the indices of the writes that overwrote ``value``, directly or through others."""
+        later: set[int] = set()
+        todo = [value]
+        done = set()
+        while todo:
+            value = todo.pop()
+            value_id = value_key(value)
+            if value_id in done:
+                continue
+            if len(writers.get(value_id, ())) != 1 or self.is_initial(value):
+                continue  # A value with several origins does not show which one was overwritten.
+
+            done.add(value_id)
+            for overwrite in self.overwrites_of.get(value_id, ()):
+                later.add(overwrite.op.index)
+                todo.append(overwrite.written)
+        return later
+
+
+class _KeyCheck:
+    """Compares the writes of one key with its final reads; ``_witnesses`` gives ``witnesses``."""
+
+    def __init__(
+        self,
+        key: str,
+        key_history: _KeyHistory,
+        final_values: Sequence[_Seen],
+        witnesses: Mapping[int, Op],
+    ) -> None:
+        self._key = key
+        self.key_history = key_history
+        self._final_values = final_values
+        self._witnesses = witnesses
+
+    def missing_elements(self) -> Iterator[_Missed]:
         """Yield the addition of each confirmed element that a final read lacks."""
         read_sets = [
             (final.op, set(map(value_key, elements_of(final.value))))
-            for final in final_values
+            for final in self._final_values
             if isinstance(final.value, tuple | None)  # Appends to a text have no elements.
         ]
-        for step in self.writes:
+        for step in self.key_history.writes:
             value_id = value_key(written_value(step.call))
             for read, value_ids in read_sets:
                 if value_id not in value_ids and self._confirmed_before(step.op, read):
                     yield _Missed(step.op, read)
                     break
 
-    def missing_increments(self, final_values: Sequence[_Seen]) -> list[_Missed]:
+    def missing_increments(self) -> list[_Missed]:
         """Return the fewest increments whose loss explains the lowest final read."""
         steps = [
-            (step.op, step.call.by) for step in self.writes if isinstance(step.call, Increment)
+            (step.op, step.call.by)
+            for step in self.key_history.writes
+            if isinstance(step.call, Increment)
         ]
-        start = self.initial if isinstance(self.initial, int) else 0
+        start = self.key_history.initial if isinstance(self.key_history.initial, int) else 0
         worst: list[_Missed] = []
-        for final in final_values:
+        for final in self._final_values:
             if not isinstance(final.value, int | None):
                 continue
 
@@ -317,18 +359,17 @@ class _KeyHistory(Struct):
                 worst = [_Missed(op, final.op) for op in missed]
         return worst
 
-    def missing_writes(self, final_values: Sequence[_Seen], order: WriteOrder) -> Iterator[_Missed]:
+    def missing_writes(self, order: WriteOrder) -> Iterator[_Missed]:
         """Yield each confirmed write that is newer than what a final read returned."""
-        writers = self._writers()
+        writers = self.key_history.writers_by_value()
         finals = []
-        for final in final_values:
+        for final in self._final_values:
             sources = writers.get(value_key(final.value), [])
-            if sources or self._is_initial(final.value):
-                finals.append(
-                    _FinalValue(final.op, sources, self._overwriters(final.value, writers))
-                )
+            if sources or self.key_history.is_initial(final.value):
+                overwriters = self.key_history.overwriters(final.value, writers)
+                finals.append(_FinalValue(final.op, sources, overwriters))
 
-        for step in self.writes:
+        for step in self.key_history.writes:
             for read, sources, overwriters in finals:
                 if not self._confirmed_before(step.op, read):
                     continue
@@ -341,28 +382,30 @@ class _KeyHistory(Struct):
                     yield _Missed(step.op, read)
                     break
 
-    def describe_miss(self, key: str, write: Op, read: Op) -> Miss:
+    def describe_miss(self, write: Op, read: Op) -> Miss:
         """Return the details of a ``write`` that the final ``read`` lacks."""
-        seen = self.late_reads[read.index].value
-        steps = [step.call for step in self.writes if step.op is write]
+        seen = self.key_history.late_reads[read.index].value
+        steps = [step.call for step in self.key_history.writes if step.op is write]
         is_element = isinstance(steps[0], Add | Append)
         is_register = not is_element and not isinstance(steps[0], Increment)
-        sources = self._writers().get(value_key(seen), []) if is_register else []
+        sources: list[Op] = []
+        if is_register:
+            sources = self.key_history.writers_by_value().get(value_key(seen), [])
 
-        name = full_key(write, key)
+        name = full_key(write, self._key)
         return Miss(
             write=Access(
                 write, name, _lost_value(steps, seen), is_write=True, is_element=is_element
             ),
             read=Access(read, name, seen),
             sources=self._with_witnesses(sources[-1:]),
-            witness=self.witnesses.get(write.index),
+            witness=self._witnesses.get(write.index),
         )
 
-    def divergence(self, key: str, final_values: Sequence[_Seen]) -> Iterator[Anomaly]:
+    def divergence(self) -> Iterator[Anomaly]:
         """Report two final reads that differ, unless a write may still have been on its way."""
-        writers = self._writers()
-        written = [final for final in final_values if value_key(final.value) in writers]
+        writers = self.key_history.writers_by_value()
+        written = [final for final in self._final_values if value_key(final.value) in writers]
         for first, second in combinations(written, 2):
             first_writers = writers[value_key(first.value)]
             second_writers = writers[value_key(second.value)]
@@ -376,67 +419,37 @@ class _KeyHistory(Struct):
                     "lasting-divergence",
                     "Jepsen, final reads",
                     (*writes, first.op, second.op),
-                    f"the final reads of {describe_key(key)} disagree: {_describe_read(first)},"
-                    f" and {_describe_read(second)}",
+                    f"the final reads of {describe_key(self._key)} disagree:"
+                    f" {_describe_read(first)}, and {_describe_read(second)}",
                     given=f"that ops {first.op.index} and {second.op.index} are final reads",
                 )
                 return
 
     def _confirmed_before(self, write: Op, later: Op) -> bool:
         # A write without a witness confirms itself, if it was acknowledged.
-        confirmation = self.witnesses.get(write.index, write)
+        confirmation = self._witnesses.get(write.index, write)
         return isinstance(confirmation.outcome, Ok) and precedes(confirmation, later)
 
     def _all_confirmed_before(self, writes: Iterable[Op], later: Op) -> bool:
         return all(self._confirmed_before(write, later) for write in writes)
 
     def _with_witnesses(self, writes: Sequence[Op]) -> tuple[Op, ...]:
-        return (*writes, *(self.witnesses[op.index] for op in writes if op.index in self.witnesses))
-
-    def _is_initial(self, value: Value) -> bool:
-        return value is None or strict_equal(value, self.initial)
-
-    def _writers(self) -> dict[Hashable, list[Op]]:
-        writers: dict[Hashable, list[Op]] = {}
-        for step in self.writes:
-            writers.setdefault(value_key(written_value(step.call)), []).append(step.op)
-        return writers
-
-    def _overwriters(self, value: Value, writers: dict[Hashable, list[Op]]) -> set[int]:
-        """Return the indices of the writes that overwrote ``value``, directly or through others."""
-        later: set[int] = set()
-        todo = [value]
-        done = set()
-        while todo:
-            value = todo.pop()
-            value_id = value_key(value)
-            if value_id in done:
-                continue
-            if len(writers.get(value_id, ())) != 1 or self._is_initial(value):
-                continue  # A value with several origins does not show which one was overwritten.
-
-            done.add(value_id)
-            for overwrite in self.overwrites_of.get(value_id, ()):
-                later.add(overwrite.op.index)
-                todo.append(overwrite.written)
-        return later
+        witnessed = (op.index for op in writes if op.index in self._witnesses)
+        return (*writes, *(self._witnesses[index] for index in witnessed))
 
 
 class _KeyHistories(dict[str, _KeyHistory]):
     """A dict that begins the history of a key when it is first asked for."""
 
-    def __init__(self, initial: Mapping[str, Value], witnesses: Mapping[int, Op]) -> None:
+    def __init__(self, initial: Mapping[str, Value]) -> None:
         self._initial = initial
-        self._witnesses = witnesses
 
     def __missing__(self, key: str) -> _KeyHistory:
-        self[key] = _KeyHistory(self._initial.get(key), self._witnesses)
+        self[key] = _KeyHistory(self._initial.get(key))
         return self[key]
 
 
-def _key_histories(
-    history: History, witnesses: Mapping[int, Op], *, in_sessions: bool
-) -> dict[str, _KeyHistory]:
+def _key_histories(history: History, *, in_sessions: bool) -> dict[str, _KeyHistory]:
     """Split ``history`` by key.
 
     A write overwrites what its transaction has seen, or, ``in_sessions``, what its process has.
@@ -444,7 +457,7 @@ def _key_histories(
     # ``prepend_initial_calls`` leaves the contents, but makes the calls the history's first ops.
     # The keys then begin empty.
     is_initial_state_given = bool(history.initial.calls)
-    by_key = _KeyHistories(history.initial.contents if is_initial_state_given else {}, witnesses)
+    by_key = _KeyHistories(history.initial.contents if is_initial_state_given else {})
     known: _KnownValues = {}
     for op in history.ops:
         if not in_sessions:
