@@ -1,4 +1,9 @@
-"""Make the calls that find out whether a healed system serves, without putting it under load."""
+"""Make the calls that find out whether a healed system serves, without putting it under load.
+
+Two times matter.  In the *second half* of a phase, the nodes take turns, and calls are steered to
+the nodes that tell most.  And the recovery is *overdue* once the time that the system has for it is
+up: from then on, a call that fails counts against the system.
+"""
 
 from __future__ import annotations
 
@@ -12,7 +17,7 @@ from hearsay.driver.ending.recovery import RecoveryTracker
 from hearsay.driver.ending.recovery_limit import RecoveryLimit
 from hearsay.driver.process_pool import ProcessPool
 from hearsay.driver.run_state import RETRY_INTERVAL, RunState, Waiting
-from hearsay.histories.calls.call import Code, Ok, Outcome
+from hearsay.histories.calls.call import Call, Code, Ok, Outcome
 from hearsay.histories.op import FOREVER, ProcessId
 from hearsay.workloads.generators.base import Decision, Exhausted, Generator, Invoke
 
@@ -24,7 +29,7 @@ Later it waits for ``RETRY_INTERVAL``.  Healthy runs need no more calls than thi
 """
 
 OVERDUE_QUICK_CALLS_MAX: Final = 2000
-"""After the deadline, this many calls are quick once more.
+"""When the recovery becomes overdue, this many calls are quick once more.
 
 A key that still fails must then be tried at every node, and the workload may choose it for only one
 call in a hundred.
@@ -70,12 +75,29 @@ class RecoveryCalls:
         """When each node that has had a call gets its next; ``FOREVER`` while it has one."""
         self._failures = Counter[ProcessId]()
         self._timed_out_nodes: set[int] = set()
-        self._calls_after_deadline = 0
+        self._overdue_calls = 0
 
     @property
     def has_failed(self) -> bool:
         """Return whether one of the calls has failed."""
         return bool(self._failures)
+
+    @property
+    def _halfway(self) -> Nanos:
+        phase_ends_at = self._state.deadline
+        return Nanos((self.began + phase_ends_at) // 2)
+
+    @property
+    def _is_second_half(self) -> bool:
+        return self._state.now > self._halfway
+
+    @property
+    def _overdue_from(self) -> Nanos:
+        return self._limit.deadline
+
+    @property
+    def _is_overdue(self) -> bool:
+        return self._state.now >= self._overdue_from
 
     def make(self, generator: Generator, goes_on: Callable[[], bool]) -> Waiting:
         """Make calls of ``generator`` while ``goes_on()``, and wait for the last of them."""
@@ -100,8 +122,8 @@ class RecoveryCalls:
         """Decide when and where the worker of ``process`` makes its next call."""
         processes, now = self._processes, self._state.now
         node = processes.node_index(process)
-        if now >= self._limit.deadline:
-            self._calls_after_deadline += 1
+        if self._is_overdue:
+            self._overdue_calls += 1
 
         if isinstance(outcome, Ok):
             self.has_succeeded = True
@@ -120,9 +142,11 @@ class RecoveryCalls:
             processes.reopen(processes.free_process_of(process), node)
 
     def _is_quick(self) -> bool:
-        if 0 < self._calls_after_deadline < OVERDUE_QUICK_CALLS_MAX:
+        """Return whether a node gets its next call right after a success."""
+        if self._processes.next_op - self.first_op < QUICK_CALLS_MAX:
             return True
-        return self._processes.next_op - self.first_op < QUICK_CALLS_MAX
+        has_become_overdue = self._overdue_calls > 0
+        return has_become_overdue and self._overdue_calls < OVERDUE_QUICK_CALLS_MAX
 
     def _invoke_due(self) -> None:
         state, processes, caller = self._state, self._processes, self._caller
@@ -155,57 +179,62 @@ class RecoveryCalls:
 
         return sorted(filter(is_due, processes.free), key=order)
 
-    @property
-    def _halfway(self) -> Nanos:
-        return Nanos((self.began + self._state.deadline) // 2)
-
     def _waits_for_turn(self) -> bool:
         """Return whether the next call must wait for one at another node.
 
         A system may serve one call at a time and refuse the others.  Three calls at once would then
-        keep two nodes failing, although they have recovered.  So in the second half of the time,
+        keep two nodes failing, although they have recovered.  So in the second half of a phase,
         the nodes take turns.  Nobody waits for a call that is late, or for a node that has timed
         out before, since that may be a standby which never answers.
         """
-        now = self._state.now
-        if now <= self._halfway:
+        if not self._is_second_half:
             return False
         return any(
-            now < call.due and call.node not in self._timed_out_nodes
+            self._state.now < call.due and call.node not in self._timed_out_nodes
             for call in self._processes.in_flight.values()
         )
 
     def _steer_next_call(self, ready: list[ProcessId]) -> tuple[Decision, Generator]:
         """Return the generator's next decision and its successor, at the node that tells most."""
-        caller, now = self._caller, self._state.now
+        caller = self._caller
         decision, successor = caller.peek(caller.generator, ready)
-        if now <= self._halfway or not isinstance(decision, Invoke):
+        if not self._is_second_half or not isinstance(decision, Invoke):
             return decision, successor
 
-        # Suppose that only the leader n0 serves, and that 20 keys are in use.  By chance, every
-        # write of k7 may go to n1 or n2.  So a call for what still fails goes to a node that has
-        # not been asked for it.  Only failures after the deadline prove anything, so all nodes are
-        # then asked once more.
-        since = self._limit.deadline if now >= self._limit.deadline else self._halfway
-        unasked = self._recovery.unasked_nodes(decision.call, since)
+        node = self._node_to_ask(decision.call)
+        if node is None:
+            return decision, successor
+        process = self._prepare_process_at(node, decision)
+        return caller.peek(caller.generator, [process])
+
+    def _node_to_ask(self, call: Call) -> int | None:
+        """Return the node at which ``call`` tells most; ``None`` if any node will do.
+
+        Suppose that only the leader n0 serves, and that 20 keys are in use.  By chance, every write
+        of k7 may go to n1 or n2.  So a call for what still fails goes to a node that has not been
+        asked for it.
+        """
         # A slow node that is being asked already must not draw all workers away from the others.
-        for call in self._processes.in_flight.values():
-            if call.node in self._recovery.unasked_nodes(call.call, since):
-                unasked = [node for node in unasked if node != call.node]
-        if not unasked:
-            return decision, successor
-        return caller.peek(
-            caller.generator, [self._prepare_process_at(unasked[0], decision, since)]
-        )
+        being_asked = {
+            pending.node
+            for pending in self._processes.in_flight.values()
+            if pending.node in self._unasked_nodes(pending.call)
+        }
+        return next((node for node in self._unasked_nodes(call) if node not in being_asked), None)
 
-    def _prepare_process_at(self, node: int, decision: Invoke, since: Nanos) -> ProcessId:
+    def _unasked_nodes(self, call: Call) -> list[int]:
+        # Only overdue failures prove anything, so all nodes are then asked once more.
+        since = self._overdue_from if self._is_overdue else self._halfway
+        return self._recovery.unasked_nodes(call, since)
+
+    def _prepare_process_at(self, node: int, decision: Invoke) -> ProcessId:
         """Return a free process that takes the call to ``node``; this may replace a client."""
         processes, caller, recovery = self._processes, self._caller, self._recovery
         own = [process for process in processes.free if processes.node_index(process) == node]
         for process in sorted(own, key=processes.worker_of):
             # A workload may reserve its writes for some workers, and give this one only reads.
             offer, _ = caller.peek(caller.generator, [process])
-            if isinstance(offer, Invoke) and node in recovery.unasked_nodes(offer.call, since):
+            if isinstance(offer, Invoke) and node in self._unasked_nodes(offer.call):
                 # A roaming client could take the call anywhere, but a new one begins at its node.
                 if node in recovery.diverting_nodes:
                     return processes.reopen(process, node)
