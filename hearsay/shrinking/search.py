@@ -50,6 +50,26 @@ _MISSES_PER_REPETITION: Final = 3
 """An unconfirmed base is repeated once for this many misses of its reductions."""
 _RANK_OFFSET: Final = 8
 """This softens the ranking of reductions: rank 8 gets half as many trials as rank 0."""
+_PENALTY_PER_SUPERSET_MISS: Final = 0.5
+"""A miss that kept more faults than a reduction does counts as this many misses of its own."""
+_COSMETIC_PENALTY: Final = 1.0
+"""A reduction that neither drops nor weakens a fault is ranked as if it had this many misses."""
+
+
+class _Tolerance(NamedTuple):
+    """How seldom a candidate may fail, in passes for each failure.
+
+    It may always have ``passes`` of them, and also ``times_parent`` times as many as its parent.
+    """
+
+    passes: float
+    times_parent: float
+
+
+_MILDER_TOLERANCE: Final = _Tolerance(passes=5, times_parent=3)
+"""If its parent always fails, a candidate with fewer or milder faults must fail in 1 of 6 runs."""
+_USUAL_TOLERANCE: Final = _Tolerance(passes=1, times_parent=1.5)
+"""If its parent always fails, any other candidate must fail in 1 of 2 runs."""
 
 
 class LiveTrial(NamedTuple):
@@ -91,8 +111,14 @@ class _SearchNode:
     counts: TrialCounts = field(default_factory=TrialCounts)
     measured: TrialCounts = field(default_factory=TrialCounts)
     reductions: dict[Reduction, tuple[Candidate, ...]] = field(default_factory=dict)
-    misses: Counter[Reduction] = field(default_factory=Counter)
-    """For each reduction, the trials that are under way or did not fail."""
+    tries: Counter[Reduction] = field(default_factory=Counter)
+    """For each reduction, the trials that have begun, and the later passes of what it led to."""
+    successes: Counter[Reduction] = field(default_factory=Counter)
+    """For each reduction, the tries that have led to a reproducible child of this node."""
+
+    def misses(self, reduction: Reduction) -> int:
+        """Count the tries without success; one that is under way is a miss so far."""
+        return self.tries[reduction] - self.successes[reduction]
 
     def lineage(self) -> Iterator[_SearchNode]:
         node: _SearchNode | None = self
@@ -105,16 +131,28 @@ class _SearchNode:
         return len(list(self.lineage()))
 
     @property
+    def always_fails(self) -> bool:
+        return self.seed is not None
+
+    @property
+    def needs_repetition(self) -> bool:
+        """Return whether its reductions keep passing, so that it may have failed by luck."""
+        if self.always_fails or self.counts.failures >= _FAILURES_TO_CONFIRM:
+            return False
+        misses = self.tries.total() - self.successes.total()
+        return misses >= _MISSES_PER_REPETITION * max(1, self.counts.started)
+
+    @property
     def is_reproducible(self) -> bool:
         """Return whether it fails often enough; fewer or milder faults are worth a lower rate."""
-        if self.parent is None or self.seed is not None:
+        if self.parent is None or self.always_fails:
             return True
 
-        # The odds are passes for each failure.  If the parent always fails, a milder candidate must
-        # fail in 1 of 6 runs, and any other in 1 of 2.
+        # The odds are passes for each failure.
         parent_odds = self.parent.counts.passes / (self.parent.counts.failures + 1)
         is_milder = self.candidate.severity < self.parent.candidate.severity
-        odds_max = max(5, 3 * parent_odds) if is_milder else max(1, 1.5 * parent_odds)
+        tolerance = _MILDER_TOLERANCE if is_milder else _USUAL_TOLERANCE
+        odds_max = max(tolerance.passes, tolerance.times_parent * parent_odds)
         return self.counts.failures > 0 and self.counts.passes <= odds_max * self.counts.failures
 
 
@@ -139,11 +177,12 @@ class LiveSearch:
 
         A deterministic run names the ``seed`` of its machine.
         """
-        self.measurements = MEASUREMENTS if seed is None else 0
+        is_deterministic = seed is not None
+        self.measurements = 0 if is_deterministic else MEASUREMENTS
         self.total = TrialCounts()
         self._is_supported = is_supported
         self._original = _SearchNode(original, tuple(range(len(original.steps))), seed=seed)
-        if seed is not None:
+        if is_deterministic:
             self._original.counts = TrialCounts(started=1, failures=1)
         self._nodes = {original: self._original}
         self._in_flight: dict[int, _Origin | None] = {}
@@ -170,27 +209,30 @@ class LiveSearch:
         if not self._has_failed_again and self._original.counts.started >= REPRODUCE_TRIES_MAX:
             return None
 
-        base = self._base()
         # Nobody can say that a failure did not come again unless the original was tried.
-        must_measure = self._has_failed_again or self._original.counts.started == 0
-        reduction = None if measure_only and must_measure else self._next_reduction(base)
+        has_something_to_measure = self._has_failed_again or self._original.counts.started == 0
+        if measure_only and has_something_to_measure:
+            return self._propose_measurement()
+
+        base = self._base()
+        reduction = _next_reduction(base)
         if reduction is None:
-            result = self._result()
-            is_measured = self._has_failed_again and result.measured.started >= MEASUREMENTS
-            # A result with a seed is deterministic, and needs no measurement.
-            is_done = is_measured or result.seed is not None
-            return None if is_done else self._start_trial(result, is_measurement=True)
-
-        # If its reductions keep passing, the base may have failed by luck (guarantee 1).
-        is_unconfirmed = base.seed is None and base.counts.failures < _FAILURES_TO_CONFIRM
-        if is_unconfirmed and base.misses.total() >= _MISSES_PER_REPETITION * max(
-            1, base.counts.started
-        ):
+            return self._propose_measurement()
+        if base.needs_repetition:
             return self._start_trial(base)
+        return self._propose_reduction(base, reduction)
 
+    def _propose_measurement(self) -> LiveTrial | None:
+        result = self._result()
+        is_measured = self._has_failed_again and result.measured.started >= MEASUREMENTS
+        if is_measured or result.always_fails:
+            return None
+        return self._start_trial(result, is_measurement=True)
+
+    def _propose_reduction(self, base: _SearchNode, reduction: Reduction) -> LiveTrial:
         variants = base.reductions[reduction]
         candidate = variants[_misses(base, reduction) % len(variants)]
-        base.misses[reduction] += 1
+        base.tries[reduction] += 1
         indices = reduction.args if reduction.name == KEEP else base.original_indices
         node = self._nodes.setdefault(candidate, _SearchNode(candidate, indices, base, reduction))
         return self._start_trial(node, _Origin(base, reduction))
@@ -205,15 +247,16 @@ class LiveSearch:
             else:
                 counts.failures += 1
 
-        is_repetition = origin is None
         if timing is not None:
             node.seed = trial.seed
             self._expand(node, timing)
+            # A candidate that another base has led to first is nothing new.  The try stays a miss,
+            # so that the reduction runs out of tries.
             if origin is not None and node.is_reproducible and node.parent is origin.base:
-                origin.base.misses[origin.reduction] -= 1  # ``propose`` counted a miss in advance.
-        elif is_repetition and node.parent is not None and node.reduction is not None:
+                origin.base.successes[origin.reduction] += 1
+        elif origin is None and node.parent is not None and node.reduction is not None:
             # A repetition has passed, which counts against the reduction that led to this node.
-            node.parent.misses[node.reduction] += 1
+            node.parent.tries[node.reduction] += 1
 
     def _start_trial(
         self,
@@ -224,13 +267,18 @@ class LiveSearch:
     ) -> LiveTrial:
         for counts in self._counters(node, is_measurement=is_measurement):
             counts.started += 1
-        self._in_flight[self.total.started] = origin
+        number = self.total.started
+        self._in_flight[number] = origin
+        return LiveTrial(number, node.candidate, is_measurement, self._seed_for(node, origin))
 
-        # A deterministic candidate is first tried with the seed of its base, then with new ones.
-        seed = None if origin is None else origin.base.seed
-        if self._original.seed is not None and node.counts.started > 1:
-            seed = self._original.seed + self.total.started
-        return LiveTrial(self.total.started, node.candidate, is_measurement, seed)
+    def _seed_for(self, node: _SearchNode, origin: _Origin | None) -> int | None:
+        """Return the seed of its base for a candidate's first trial, and later a new one."""
+        original_seed = self._original.seed
+        if original_seed is None:  # The run is not deterministic.
+            return None
+        if node.counts.started > 1:
+            return original_seed + self.total.started
+        return None if origin is None else origin.base.seed
 
     def _counters(self, node: _SearchNode, *, is_measurement: bool) -> tuple[TrialCounts, ...]:
         if is_measurement:
@@ -269,34 +317,51 @@ class LiveSearch:
             key=lambda node: node.counts.failures / (node.counts.completed + 1),
         )
 
-    def _next_reduction(self, base: _SearchNode) -> Reduction | None:
-        """Return the reduction to try next; ``None`` if all have used up their tries.
 
-        Reductions are ranked, the most promising first, and each miss makes one more costly.  The
-        cheapest is tried next: rank 0 with one miss costs 16, and an untried rank 1 costs 9.
-        """
-        tries = _tries_needed(base.counts)
-        costs = {}
-        for rank, (reduction, variants) in enumerate(base.reductions.items()):
-            if not base.counts.failures and reduction.name != KEEP:
-                continue  # Until the failure has come again, only drop faults.
+def _next_reduction(base: _SearchNode) -> Reduction | None:
+    """Return the reduction to try next; ``None`` if all have used up their tries.
 
-            faults_dropped = len(base.original_indices) - len(variants[0].steps)
-            if faults_dropped > 0:
-                # A needless fault stays for good if dropping just that one is given up by bad luck.
-                # And perhaps only one of the variants can fail, so each gets its own tries.
-                limit = tries * (1 + len(variants)) if faults_dropped == 1 else tries
-                penalty = _superset_misses(base, reduction)
-            elif variants[0].severity < base.candidate.severity:
-                limit, penalty = 2 * tries, 0  # A milder fault is worth as much as one fault less.
-            else:  # Such a reduction is of use only if it fails often.
-                limit = tries // 2
-                penalty = 0 if reduction.name == KEEP else 2
+    Reductions are ranked, the most promising first, and each miss makes one more costly.  The
+    cheapest is tried next: rank 0 with one miss costs 16, and an untried rank 1 costs 9.
+    """
+    costs = {}
+    for rank, (reduction, variants) in enumerate(base.reductions.items()):
+        if not base.counts.failures and reduction.name != KEEP:
+            continue  # Until the failure has come again, only drop faults.
 
-            misses = _misses(base, reduction)
-            if misses < max(limit, len(variants)):
-                costs[reduction] = (1 + misses + penalty / 2) * (rank + _RANK_OFFSET)
-        return min(costs, key=costs.__getitem__, default=None)
+        allowance = _allowance(base, reduction)
+        misses = _misses(base, reduction)
+        if misses < max(allowance.misses_max, len(variants)):
+            costs[reduction] = (1 + misses + allowance.penalty) * (rank + _RANK_OFFSET)
+    return min(costs, key=costs.__getitem__, default=None)
+
+
+class _Allowance(NamedTuple):
+    """A reduction is given up at ``misses_max``; ``penalty`` adds to its misses in the ranking."""
+
+    misses_max: int
+    penalty: float = 0.0
+
+
+def _allowance(base: _SearchNode, reduction: Reduction) -> _Allowance:
+    """Return how much effort a reduction is worth, going by what it would gain."""
+    tries = _tries_needed(base.counts)
+    variants = base.reductions[reduction]
+
+    faults_dropped = len(base.original_indices) - len(variants[0].steps)
+    if faults_dropped > 0:
+        # A needless fault stays for good if dropping just that one is given up by bad luck.
+        # And perhaps only one of the variants can fail, so each gets its own tries.
+        misses_max = tries * (1 + len(variants)) if faults_dropped == 1 else tries
+        penalty = _PENALTY_PER_SUPERSET_MISS * _superset_misses(base, reduction)
+        return _Allowance(misses_max, penalty)
+
+    if variants[0].severity < base.candidate.severity:
+        return _Allowance(misses_max=2 * tries)  # A milder fault is worth as much as one fewer.
+
+    # Any other reduction is of use only if it fails often.
+    penalty = 0.0 if reduction.name == KEEP else _COSMETIC_PENALTY
+    return _Allowance(misses_max=tries // 2, penalty=penalty)
 
 
 def _tries_needed(counts: TrialCounts) -> int:
@@ -316,7 +381,7 @@ def _misses(base: _SearchNode, reduction: Reduction) -> int:
     reductions name them by position, which holds only while no fault was dropped.
     """
     return sum(
-        node.misses[reduction]
+        node.misses(reduction)
         for node in base.lineage()
         if reduction.name == KEEP or node.original_indices == base.original_indices
     )
@@ -330,8 +395,8 @@ def _superset_misses(base: _SearchNode, reduction: Reduction) -> int:
     """
     kept, base_faults = set(reduction.args), set(base.original_indices)
     return sum(
-        count
+        node.misses(other)
         for node in base.lineage()
-        for other, count in node.misses.items()
+        for other in node.tries
         if other.name == KEEP and kept < set(other.args) and not base_faults <= set(other.args)
     )
