@@ -18,7 +18,7 @@ from hearsay.base.errors import BadInput, BadOption
 from hearsay.base.names import FieldPath
 from hearsay.base.seeds import derive_rng
 from hearsay.campaign.failures.known_failures import KnownFailure, read_known_failures
-from hearsay.campaign.sampling.choices import choices_for, prepare
+from hearsay.campaign.sampling.choices import choices_for, unpack_and_check
 from hearsay.campaign.sampling.sampling import sample
 from hearsay.campaign.sampling.values import Choices, pairs_in, startup_checks, to_raw_options
 from hearsay.campaign.task import Task
@@ -565,4 +565,4 @@ def _seed_errors(seeds: str | FreshSeeds) -> Iterator[str]:
 def check_task(task: Task) -> None:
     """Raise ``BadInput`` if an option of ``task`` is wrong; this also unpacks its images."""
     if isinstance(plan := task.plan(), LivePlan):
-        prepare(plan)
+        unpack_and_check(plan)

@@ -6,12 +6,15 @@ import math
 from collections import defaultdict
 from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from itertools import chain
-from typing import Any, Final
-
-from msgspec.structs import replace
+from typing import Any, Final, NamedTuple
 
 from hearsay.analysis.checker_choice.requested_checkers import InapplicableGuarantee
-from hearsay.base.errors import BadInput, BadOption, EnvironmentFailure
+from hearsay.base.errors import BadInput, BadOption
+from hearsay.campaign.sampling.fault_choices import (
+    FaultChoices,
+    fault_choices,
+    survives_loss_of_a_node,
+)
 from hearsay.campaign.sampling.values import (
     AT_EVENTS,
     AT_LEADER,
@@ -35,19 +38,13 @@ from hearsay.campaign.sampling.values import (
 )
 from hearsay.checker.metrics.metrics import AVAILABILITY
 from hearsay.nemesis.faults.damage import is_damage
-from hearsay.nemesis.faults.disk import CrashTorn
-from hearsay.nemesis.faults.network import FlappingPartition, Partition
-from hearsay.nemesis.kinds.catalogue import Catalogue
-from hearsay.nemesis.kinds.kinds import faults_of, names_in, unknown_kind_message, with_variants
-from hearsay.nemesis.kinds.supported import catalogue_of
+from hearsay.nemesis.kinds.kinds import with_variants
 from hearsay.options.ineffective import PLAIN_READ_WORKLOADS, needs_plain_reads
 from hearsay.options.options import RunOptions
 from hearsay.options.parsing import parse_options, parse_system_settings
 from hearsay.options.system_table import BUILT_IN, SYSTEMS
 from hearsay.options.workload_file import stock_name, workload_of, workloads_of
 from hearsay.planning.defaults import with_defaults
-from hearsay.planning.faults import node_names
-from hearsay.system_under_test.interface.addresses import uses_hosts
 from hearsay.system_under_test.interface.definition import (
     has_fixed_size,
     stall_max_s,
@@ -74,7 +71,7 @@ _TIMEOUT_SENSITIVE_OPTIONS: Final = frozenset({AVAILABILITY, "unanswered"})
 """With these options of a workload, a call that times out counts against the system."""
 _CALLS_PER_STALL_LIMIT: Final = 4
 """A client whose calls all time out still makes this many within ``stall_max_s``; a guess."""
-_STICKY_GUARANTEES: Final = (
+_STICKY_NAME_PARTS: Final = (
     "sequential",
     "session",
     "causal",
@@ -83,10 +80,13 @@ _STICKY_GUARANTEES: Final = (
     "read-your",
     "writes-",
 )
-"""Guarantees with such a name hold only for a client that stays with its node."""
+"""A guarantee whose name contains one of these holds only for a client that stays with its node.
+
+Examples are "monotonic-reads" and "strong-session-serializable".
+"""
 
 
-def prepare(plan: LivePlan) -> tuple[System, RunOptions]:
+def unpack_and_check(plan: LivePlan) -> tuple[System, RunOptions]:
     """Unpack a live run's images, and return its system and options; or raise ``BadInput``."""
     require_environment(plan)
     with_images(plan)  # Now, so that unpacking does not count against the time of a run.
@@ -113,6 +113,13 @@ def choices_for(fixed: Mapping[str, Any], pool: Sequence[str] = ()) -> Choices:
     return _ChoicesBuilder(fixed, pool).choices()
 
 
+class _Selection(NamedTuple):
+    """The values that an option may have, and what is left out, each with the reason."""
+
+    values: tuple[str, ...]
+    left_out: Mapping[str, str]
+
+
 class _ChoicesBuilder:
     """Finds out which values the options of a run may have, without making one."""
 
@@ -120,49 +127,54 @@ class _ChoicesBuilder:
         self._fixed = dict(fixed)
         self._fault_pool = pool
         self._system, self._options = self._try_options()
-        self._excluded: dict[str, list[str]] = defaultdict(list)
-        self._forbidden: tuple[str, ...] = ()
 
     def choices(self) -> Choices:
-        listed_workloads = self._workloads()
+        offered = self._offered_workloads()
+        supported = self._supported_values(WORKLOAD, offered.values)
+        sizes = self._supported_values(NODES, self._cluster_sizes())
+        routings = self._routings()
         values = {
-            WORKLOAD: self._supported_values(WORKLOAD, listed_workloads),
-            NODES: self._supported_values(NODES, self._cluster_sizes()),
+            WORKLOAD: supported.values,
+            NODES: sizes.values,
             **self._setting_values(),
-            **self._client_choices(),
+            TIMEOUT: tuple(f"{ms}ms" for ms in dict.fromkeys(self._timeouts_ms())),
+            RATE: _RATES_HZ[:1] if self._is_too_slow_for_high_rates() else _RATES_HZ,
+            CLIENTS: routings.values,
             **self._machine_choices(),
         }
-        workloads = values[WORKLOAD] or listed_workloads
+        workloads = supported.values or offered.values
         conflicts = list(self._conflicts_of_settings(values, workloads))
 
-        kinds: dict[str, tuple[str, ...]] = {}
-        if not self._fixed.keys() & {FAULTS, "schedule"}:
-            kinds = self._fault_kinds(values, conflicts)
-            # The runs of a pool name single variants, such as "kill:loop". If the kind "kill" were
-            # among the values too, the summary might report it as never injected.
-            single_faults = tuple(kind for kind in kinds if with_variants(kind) == [kind])
-            values[FAULTS] = single_faults if self._fault_pool else (NO_FAULTS, *kinds)
-            values[AT_ONCE] = ("1", "2", "3") if kinds else ()
+        faults = FaultChoices(kinds={}, left_out={})
+        if FAULTS not in self._fixed and "schedule" not in self._fixed:
+            faults = self._fault_choices(values)
+            values[FAULTS] = self._fault_values(faults.kinds)
+            values[AT_ONCE] = ("1", "2", "3") if faults.kinds else ()
+            conflicts += faults.conflicts
 
-        has_random_faults = "schedule" not in self._fixed and bool(kinds or self._options.faults)
+        has_random_faults = "schedule" not in self._fixed and bool(
+            faults.kinds or self._options.faults
+        )
         if has_random_faults:
-            values |= self._aiming_choices(kinds)
+            values |= self._aiming_choices(faults.kinds)
         if AT_LEADER in values:
             conflicts.append(((AT_LEADER, "yes"), (AT_EVENTS, "yes")))
             conflicts.append(((AT_LEADER, "yes"), (NODES, "1")))
 
+        parts = (offered, supported, sizes, routings, faults)
+        left_out = chain.from_iterable(part.left_out.items() for part in parts)
         return Choices(
             fixed=self._fixed,
             values={name: some for name, some in values.items() if some and self._may_vary(name)},
-            kinds=kinds,
+            kinds=faults.kinds,
             has_pool=bool(self._fault_pool),
             conflicts=tuple(conflicts),
             tuning=self._tuning_settings(values),
             contended=tuple(filter(self._may_choose_key_count, workloads)),
             burst_clients=self._burst_clients(),
             knows_leader=knows_leader(self._system),
-            left_out={reason: tuple(names) for reason, names in self._excluded.items()},
-            forbidden=self._forbidden,
+            left_out=_names_by_reason(left_out),
+            forbidden=faults.forbidden,
         )
 
     def _aiming_choices(self, kinds: Collection[str]) -> dict[str, tuple[str, ...]]:
@@ -186,12 +198,12 @@ class _ChoicesBuilder:
             return False
         # If the system does not name its leader, each node is hit in turn.  That tests a failover
         # only if the others make a majority.
-        return knows_leader(system) or _survives_loss_of_a_node(system, self._options.nodes)
+        return knows_leader(system) or survives_loss_of_a_node(system, self._options.nodes)
 
     def _try_options(self, sampled: Mapping[str, str] | None = None) -> tuple[System, RunOptions]:
         no_faults = {} if "schedule" in self._fixed else {FAULTS: NO_FAULTS}
         raw_options = to_raw_options(self._fixed, {**no_faults, **(sampled or {})})
-        return prepare(LIVE.plan(0, parse_options(with_defaults(raw_options))))
+        return unpack_and_check(LIVE.plan(0, parse_options(with_defaults(raw_options))))
 
     def _unsupported_reason(self, sampled: Mapping[str, str]) -> str | None:
         try:
@@ -217,31 +229,33 @@ class _ChoicesBuilder:
             given.add("retries")
         return name.removeprefix(SETTING_PREFIX).replace("-", "_") not in given
 
-    def _supported_values(self, name: str, values: Iterable[str]) -> tuple[str, ...]:
-        possible = []
+    def _supported_values(self, name: str, values: Iterable[str]) -> _Selection:
+        """Try out each of ``values``, unless the user has fixed the option ``name``."""
+        supported = []
+        left_out = {}
         if self._may_vary(name):
             for value in dict.fromkeys(values):
                 if reason := self._unsupported_reason({name: value}):
-                    self._excluded[reason].append(f"{name} {value}")
+                    left_out[f"{name} {value}"] = reason
                 else:
-                    possible.append(value)
-        return tuple(possible)
+                    supported.append(value)
+        return _Selection(tuple(supported), left_out)
 
-    def _workloads(self) -> list[str]:
+    def _offered_workloads(self) -> _Selection:
         """Return the default workload, and then the others that the system lists."""
         listed = self._listed_workloads()
         first = self._fixed.get(WORKLOAD) or self._system.defaults.workload
         first = first or next(iter(listed), self._options.workload)
         if WORKLOAD in self._fixed:
-            return [first]
+            return _Selection((first,), left_out={})
 
         if not listed:
-            self._excluded["the system lists none in System.workloads"] = ["other workloads"]
-            return [first]
-        if self._has_one_workload():
-            self._excluded["name one with --workload"] = ["other workloads"]
-            return [first]
-        return [first, *(name for name in listed if name != stock_name(first))]
+            reason = "the system lists none in System.workloads"
+            return _Selection((first,), left_out={"other workloads": reason})
+        if self._is_exercise():
+            return _Selection((first,), left_out={"other workloads": "name one with --workload"})
+        others = (name for name in listed if name != stock_name(first))
+        return _Selection((first, *others), left_out={})
 
     def _listed_workloads(self) -> list[str]:
         if self._options.system != BUILT_IN:
@@ -251,7 +265,8 @@ class _ChoicesBuilder:
             return [name for name in listed if name in PLAIN_READ_WORKLOADS]
         return listed
 
-    def _has_one_workload(self) -> bool:
+    def _is_exercise(self) -> bool:
+        """Return whether the nodes are Maelstrom's kind: slow programs that know one workload."""
         entry = SYSTEMS.get(self._options.system)
         return entry is not None and entry.has_one_workload
 
@@ -286,24 +301,17 @@ class _ChoicesBuilder:
         kinds = chain.from_iterable(map(with_variants, self._options.faults))
         return all(variant.allows(kind) or not baseline.allows(kind) for kind in kinds)
 
-    def _client_choices(self) -> dict[str, tuple[str, ...]]:
-        routings = ["pinned", "roaming"]
-        if knows_leader(self._system):
-            routings.append("leader")
-        if self._system.locks_end_with_holder:  # Each client must stay at its node.
-            routings = []
-
+    def _routings(self) -> _Selection:
+        """Return the ways in which clients may choose their nodes."""
         guarantee = self._options.consistency_model or self._system.promises
-        if any(word in guarantee for word in _STICKY_GUARANTEES):
+        if any(part in guarantee for part in _STICKY_NAME_PARTS):
             reason = f"{guarantee} only holds for a client that stays with one node"
-            self._excluded[reason].append("roaming clients")
-            routings = []
-
-        return {
-            TIMEOUT: tuple(f"{ms}ms" for ms in dict.fromkeys(self._timeouts_ms())),
-            RATE: _RATES_HZ[:1] if self._is_too_slow_for_high_rates() else _RATES_HZ,
-            CLIENTS: tuple(routings),
-        }
+            return _Selection((), left_out={"roaming clients": reason})
+        if self._system.locks_end_with_holder:  # Each client must stay at its node.
+            return _Selection((), left_out={})
+        if knows_leader(self._system):
+            return _Selection(("pinned", "roaming", "leader"), left_out={})
+        return _Selection(("pinned", "roaming"), left_out={})
 
     def _timeouts_ms(self) -> list[int]:
         """Return the time-outs to try.  Without a pool, the sampler expects the default last."""
@@ -323,11 +331,10 @@ class _ChoicesBuilder:
         return [max(default_ms, min(ms, longest_ms)) for ms in wanted_ms]
 
     def _is_too_slow_for_high_rates(self) -> bool:
-        """Return whether calls are slow, or the nodes are exercises such as Maelstrom's."""
         workloads = workloads_of(self._system).values()
         own_workloads = (workload for workload in workloads if not isinstance(workload, str))
         has_slow_calls = any(workload.call_timeout_s for workload in own_workloads)
-        return has_slow_calls or self._has_one_workload()
+        return has_slow_calls or self._is_exercise()
 
     def _burst_clients(self) -> int:
         clients = self._system.campaign.clients_max
@@ -374,102 +381,31 @@ class _ChoicesBuilder:
     def _system_with(self, name: str, text: str) -> System:
         return with_settings(self._system, {name.removeprefix(SETTING_PREFIX): text})
 
-    def _fault_kinds(
-        self,
-        values: Mapping[str, tuple[str, ...]],
-        conflicts: list[tuple[OptionValue, OptionValue]],
-    ) -> dict[str, tuple[str, ...]]:
-        """Return the possible kinds of faults; add the sizes and variants that rule one out."""
-        candidates = self._candidates()
-        sized = {size: replace(self._options, nodes=int(size)) for size in values[NODES]}
-        largest = max(sized.values(), key=lambda options: options.nodes, default=self._options)
-        possible, reasons = _tolerated_faults(candidates, self._system, largest)
-        for kind, reason in reasons.items():
-            self._excluded[reason].append(kind)
+    def _fault_choices(self, values: Mapping[str, tuple[str, ...]]) -> FaultChoices:
+        variants = {value: self._system_with(*value) for value in _non_default_settings(values)}
+        return fault_choices(
+            self._system, self._options, self._fault_pool, sizes=values[NODES], variants=variants
+        )
 
-        catalogue, nodes = catalogue_of(self._system), node_names(largest)
-        self._forbidden = tuple(kind for kind in reasons if catalogue.forbids(kind, nodes))
-        # The user has asked for the faults of a pool, so they are not left out in silence.
-        if self._fault_pool and self._forbidden:
-            raise EnvironmentFailure(f"{self._forbidden[0]}: {reasons[self._forbidden[0]]}")
-        if self._fault_pool and not possible:
-            kind, reason = next(iter(reasons.items()))
-            raise BadOption("--fault_pool", f"{kind}: {reason}")
-
-        # A smaller cluster, or a variant of the system, may tolerate fewer of these kinds.
-        setups = {(NODES, size): (self._system, options) for size, options in sized.items()}
-        for value in _non_default_settings(values):
-            variant = self._system_with(*value)
-            if _fault_traits(variant) != _fault_traits(self._system):
-                setups[value] = variant, largest
-        for value, (system, options) in setups.items():
-            tolerated, _ = _tolerated_faults(candidates, system, options)
-            conflicts += [(value, (FAULTS, kind)) for kind in possible if kind not in tolerated]
-        return possible
-
-    def _candidates(self) -> list[str]:
-        """Return the kinds and variants among which runs choose, if the system supports them."""
-        catalogue = catalogue_of(self._system)
-        for kind in self._fault_pool:
-            if kind not in catalogue.kinds:
-                raise BadOption("--fault_pool", unknown_kind_message(kind, catalogue.kinds))
+    def _fault_values(self, kinds: Collection[str]) -> tuple[str, ...]:
         if not self._fault_pool:
-            return catalogue.distinct_kinds()
-        return list(chain.from_iterable(map(with_variants, self._fault_pool)))
+            return (NO_FAULTS, *kinds)
+        # The runs of a pool name single variants, such as "kill:loop".  If the kind "kill" were
+        # among the values too, the summary might report it as never injected.
+        return tuple(kind for kind in kinds if not _has_variants(kind))
+
+
+def _has_variants(kind: str) -> bool:
+    return with_variants(kind) != [kind]
+
+
+def _names_by_reason(left_out: Iterable[tuple[str, str]]) -> dict[str, tuple[str, ...]]:
+    grouped = defaultdict[str, list[str]](list)
+    for name, reason in left_out:
+        grouped[reason].append(name)
+    return {reason: tuple(names) for reason, names in grouped.items()}
 
 
 def _non_default_settings(values: Mapping[str, tuple[str, ...]]) -> list[OptionValue]:
     names = (name for name in values if name.startswith(SETTING_PREFIX))
     return [(name, text) for name in names for text in values[name] if text != DEFAULT]
-
-
-def _survives_loss_of_a_node(system: System, node_count: int) -> bool:
-    return max(system.roles.values(), default=node_count) >= 3
-
-
-def _fault_traits(system: System) -> tuple[object, ...]:
-    """Return the traits that decide which faults ``system`` supports or tolerates."""
-    kinds = catalogue_of(system).kinds
-    allowed = tuple(map(system.campaign.allows, kinds))
-    return allowed, system.files, system.messages, uses_hosts(system), system.roles
-
-
-def _tolerated_faults(
-    candidates: Iterable[str], system: System, options: RunOptions
-) -> tuple[dict[str, tuple[str, ...]], dict[str, str]]:
-    """Split ``candidates`` into the kinds that the system must survive, and the others.
-
-    The first result maps each kind to its names in journals, and the second to the reason.
-    """
-    nodes = node_names(options)
-    catalogue = catalogue_of(system)
-    supported = catalogue.supported(nodes)
-    kinds = {}
-    reasons = {}
-    for kind in candidates:
-        if kind not in supported:
-            reasons[kind] = catalogue.explain_unsupported(kind, nodes)
-        elif reason := _why_not_tolerated(kind, system, options, catalogue):
-            reasons[kind] = reason
-        else:
-            kinds[kind] = names_in(supported[kind])
-    return kinds, reasons
-
-
-def _why_not_tolerated(kind: str, system: System, options: RunOptions, catalogue: Catalogue) -> str:
-    """Return why ``system`` need not survive ``kind``; "" if it must."""
-    name = type(system).__name__
-    nodes = node_names(options)
-    faults = faults_of(catalogue.templates(kind, nodes))
-    if not all(map(system.campaign.allows, {kind, *names_in(faults)})):
-        return f"{name} does not claim to survive them"
-
-    for fault in faults:
-        tears = isinstance(fault, CrashTorn) and not system.files.tolerated
-        if tears or (is_damage(fault) and not catalogue.tolerates(fault)):
-            return "the system must declare Files(tolerates_damage=...)"
-        if is_damage(fault) and not _survives_loss_of_a_node(system, len(nodes)):
-            return "with fewer than three nodes of a role, no majority would keep its data"
-        if isinstance(fault, Partition | FlappingPartition) and not catalogue.is_default(fault):
-            return f"the nodes of {name} may bypass the proxies when they talk to each other"
-    return ""
