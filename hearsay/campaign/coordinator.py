@@ -8,13 +8,10 @@ record counts.  When a campaign is resumed, the items without a record are perfo
 from __future__ import annotations
 
 import math
-from collections import defaultdict
 from collections.abc import Callable, Iterable, Iterator
 from contextlib import closing
-from itertools import islice
 from operator import attrgetter
 from pathlib import Path
-from statistics import median_high
 from typing import Final, Protocol, Self
 
 import msgspec
@@ -24,8 +21,9 @@ from hearsay.base.wall_clock import RunClock, fresh_seed, utc_now
 from hearsay.campaign.code_changes.changed_lines import ChangedLines
 from hearsay.campaign.code_changes.code_under_test import code_under_test
 from hearsay.campaign.code_changes.line_tracker import LineTracker
+from hearsay.campaign.estimates import Estimates
 from hearsay.campaign.failures.earlier_failures import EarlierFailure, with_retries
-from hearsay.campaign.failures.groups import Group, group_findings, pending_reruns, pending_shrinks
+from hearsay.campaign.failures.groups import Group, group_findings
 from hearsay.campaign.records import (
     KNOWN,
     CampaignDirectory,
@@ -40,11 +38,8 @@ from hearsay.campaign.records import (
     read_campaign,
 )
 from hearsay.campaign.sampling.applicability import adapted, has_sampled_faults
-from hearsay.campaign.sampling.rates import RateLimits
-from hearsay.campaign.sampling.run_durations import durations_for
 from hearsay.campaign.sampling.startup import StartupTracker
 from hearsay.campaign.sampling.time_shares import TimeShares
-from hearsay.campaign.sampling.values import TIME
 from hearsay.campaign.spec import (
     NO_CANARY,
     Spec,
@@ -55,33 +50,17 @@ from hearsay.campaign.spec import (
 )
 from hearsay.campaign.summary.summary import is_finished, planned_tasks
 from hearsay.campaign.task import Task, required_tasks
-from hearsay.campaign.workers.jobs import (
-    CanaryJob,
-    Job,
-    RerunJob,
-    RunJob,
-    ShrinkJob,
-)
-from hearsay.checker.metrics.impact import Impact
+from hearsay.campaign.triage import SHRINK_MARGIN_S, Triage
+from hearsay.campaign.workers.jobs import CanaryJob, Job, RunJob, ShrinkJob
 from hearsay.store.index import RunFilter, RunIndex
 from hearsay.store.provenance import git_commit
 from hearsay.store.store import CAMPAIGNS, RunDirectory, RunStore, make_unique_dir
-from hearsay.worlds.live.shrink import default_jobs
-from hearsay.worlds.world_choice import shrinks_in_simulator
 
 # These numbers are guesses.
-TRIALS_MIN: Final = 10
-"""A live run is shrunk only if there is time for this many trials; else the search goes on."""
 OVERRUN_FACTOR: Final = 1.05
 """At this multiple of the time limit, shrinking and repeating failed runs is given up."""
-SHRINK_MARGIN_S: Final = 2.0
-"""Shrinking ends this long before the time limit, since its result must still be stored."""
-_SHRINK_USEFUL_MIN_S: Final = 5.0
-"""Shrinking begins only if at least this much time is left."""
 KNOWN_RUNS_KEPT_MAX: Final = 3
 """Only this many runs with the same known failures stay in the store; there may be hundreds."""
-_FAILURES_SAMPLED_MAX: Final = 100
-"""This many invalid runs are enough to estimate the number of their causes."""
 
 
 class _OutOfTime(Exception):
@@ -206,8 +185,8 @@ class Coordinator:
         self._failure_count = sum(result.has_failed for result in self.results.by_task.values())
         self._is_search_over = False
         """True once a campaign that fails fast has found a violation."""
-        self._urgent_signatures: set[str] = set()
-        """The failures whose shrinking was handed out before all runs had ended."""
+        self._early_shrinks: set[str] = set()
+        """The signatures of the failures whose shrinking began before all runs had ended."""
 
         self._required = required_tasks(self.tasks)
         self._started = set(self.results.by_task)
@@ -215,16 +194,9 @@ class Coordinator:
         self._shares = TimeShares(record.spec.matrix)
         self._lines = LineTracker(record.changes)
         self._admitted = self._admit_tasks()
-
-        self._overheads_s: list[float] = []
-        """The seconds that each random run took beyond what was expected."""
-        self._slowest_s = [0.0] * len(record.spec.matrix)
-        """The duration in seconds of the slowest run of each matrix so far."""
+        self._estimates = Estimates(record.spec)
         self._sizes: dict[int, dict[str, float]] = {}
         """The *sizes* (rate, length and failover time) of the runs that are under way."""
-        self._rates = RateLimits()
-        self._impacts: dict[str, Impact] = defaultdict(Impact)
-        """What the faults of the live runs have done so far, by ``Task.configuration``."""
 
         for result in self.results.by_task.values():
             self._resume_from(result)
@@ -235,12 +207,20 @@ class Coordinator:
         if result.requested_faults and has_sampled_faults(task, self._choices):
             task = task.with_faults(result.requested_faults)
         self.tasks[result.task] = task
-        self._update_estimates(result)
+        self._learn_from(result)
 
     @property
     def elapsed_s(self) -> float:
         """Return how long the campaign has taken, including the time before it was resumed."""
         return self._prior_elapsed_s + self._clock.now() / 1e9
+
+    @property
+    def _limit_s(self) -> float:
+        return self.spec.budget.seconds or math.inf
+
+    @property
+    def _seconds_left(self) -> float:
+        return self._limit_s - self.elapsed_s
 
     @property
     def is_unable_to_start(self) -> bool:
@@ -260,7 +240,7 @@ class Coordinator:
         try:
             self._run_phase("self-test", self._canary_jobs())
             self._run_tasks()
-            while items := self._triage_jobs(self.groups()):
+            while items := self._triage_jobs():
                 # Whether a job still fits is checked again when a worker is free for it.
                 self._run_phase("shrinking and replaying", self._admit_jobs(items), len(items))
                 self._run_tasks()  # Time may be left.
@@ -283,13 +263,9 @@ class Coordinator:
         The workers call this from their ``on_tick``, so the error arises within ``run``, which
         catches it.
         """
-        limit_s = self.spec.budget.seconds or math.inf
+        has_overrun = self.elapsed_s > OVERRUN_FACTOR * self._limit_s
         have_runs_ended = self._started <= self.results.by_task.keys()
-        if (
-            self.elapsed_s > OVERRUN_FACTOR * limit_s
-            and have_runs_ended
-            and not self._is_search_over
-        ):
+        if has_overrun and have_runs_ended and not self._is_search_over:
             raise _OutOfTime
 
     def _run_tasks(self) -> None:
@@ -299,8 +275,7 @@ class Coordinator:
 
     def _next_job(self) -> Job | None:
         if self._is_search_over:
-            # Exactly one shrink follows such a violation; the set is empty until it has begun.
-            return None if self._urgent_signatures else self._fail_fast_shrink()
+            return self._fail_fast_shrink()
         task = self._next_startup_check() or next(self._admitted, None)
         if task is None:
             return self._urgent_shrink()
@@ -326,6 +301,8 @@ class Coordinator:
     def groups(self) -> list[Group]:
         return group_findings(self.results)
 
+    # --- recording results -----------------------------------------------------
+
     def _run_phase(self, phase: str, items: Iterable[Job], total: int = 1) -> None:
         self._watcher.on_phase(phase, total)
         for _, record in self._workers.imap_unordered(items):
@@ -344,7 +321,7 @@ class Coordinator:
             return  # The job was performed twice, and only its first result counts.
 
         self._directory.append(result)
-        self._update_estimates(result)
+        self._learn_from(result)
         if result.has_failed:
             self._failure_count += 1
         if self.spec.fail_fast and result.verdict == "invalid":
@@ -376,20 +353,13 @@ class Coordinator:
         alike = sum(result.known == new.known for result in self.results.by_task.values())
         return alike >= KNOWN_RUNS_KEPT_MAX
 
-    def _update_estimates(self, result: TaskResult) -> None:
-        """Update the estimates of how long the next run, and the next failover, will take."""
+    def _learn_from(self, result: TaskResult) -> None:
         task = self.tasks[result.task]
         self._shares.on_end(task, result.seconds)
         self._lines.on_end(task, result)
-        if task.live and result.impact is not None:
-            self._impacts[task.configuration] += result.impact
+        self._estimates.record(task, result)
 
-        if result.is_overloaded:
-            self._rates.record_overload(task)  # The next run will not take as long as this one.
-        elif task.is_random:
-            self._overheads_s.append(result.seconds - task.expected_seconds)
-        else:
-            self._slowest_s[task.matrix] = max(self._slowest_s[task.matrix], result.seconds)
+    # --- choosing runs ---------------------------------------------------------
 
     def _canary_jobs(self) -> list[Job]:
         if self.spec.canary == NO_CANARY or self.results.canary is not None:
@@ -407,8 +377,7 @@ class Coordinator:
                 self._end_reason = EndReason.ENOUGH_FAILURES
                 return
 
-            # Sizing only lengthens a run, and takes too long for thousands that will not fit.
-            sizes = self._sizes_for(task) if task.live and self._has_time_for(task) else {}
+            sizes = self._sizes_for(task)
             sized = task.with_options(sizes)
             if self._has_time_for(sized):
                 self.tasks[task.number] = sized
@@ -426,7 +395,7 @@ class Coordinator:
         for task in self._shares.in_turn(task for task in waiting if task.earlier_failure is None):
             if not task.is_random:
                 yield task
-            elif useful := adapted(task, self._choices, self._impacts[task.configuration]):
+            elif useful := adapted(task, self._choices, self._estimates.impact_for(task)):
                 yield useful
 
     def _is_retry_due(self, task: Task) -> bool:
@@ -465,7 +434,10 @@ class Coordinator:
             or task.number in self._required
             or self._must_retry_at_lower_rate()
         )
-        return is_required or self._fits(self._expected_s(RunJob(task=task)) + self._reserved_s())
+        if is_required:
+            return True
+        expected_s = self._estimates.expected_s(RunJob(task=task))
+        return self._fits(expected_s + self._triage().reserved_s())
 
     def _must_retry_at_lower_rate(self) -> bool:
         """Return whether the only run so far has overloaded the system, and so proved nothing."""
@@ -474,41 +446,31 @@ class Coordinator:
         return any(result.is_overloaded for result in self.results.by_task.values())
 
     def _sizes_for(self, task: Task) -> dict[str, float]:
-        """Return the rate and the times that suit the system, going by the runs so far.
-
-        If failovers have taken 10 s, for example, a run of 15 s is lengthened.
-        """
-        if task.earlier_failure is not None:  # With other times, it would have other faults.
+        # Sizing only lengthens a run, and takes too long for thousands that will not fit.
+        if not task.live or not self._has_time_for(task):
             return {}
+        return self._estimates.sizes_for(task, self._seconds_left)
 
-        budget = self.spec.budget
-        seconds_left = min((budget.seconds or math.inf) - self.elapsed_s, budget.task_seconds / 2)
-        # In a random run, ``explicit`` also has the sampled time.
-        user_chose_time = TIME in task.fixed if task.is_random else "time_s" in task.explicit
-        durations = durations_for(
-            task,
-            self._impacts[task.configuration].attempts,
-            seconds_left=seconds_left,
-            may_lengthen=not user_chose_time,
+    # --- shrinking and repeating failed runs -----------------------------------
+
+    def _triage(self) -> Triage:
+        return Triage(
+            budget=self.spec.budget,
+            tasks=self.tasks,
+            results=self.results,
+            worker_count=self._workers.count,
+            seconds_left=self._seconds_left,
         )
-        return self._rates.options_for(task) | durations
 
-    def _fail_fast_shrink(self) -> Job:
-        """Return the shrinking of the violation that has ended the search, however late it is."""
-        pending = pending_shrinks(self.groups(), self.spec.budget.groups)
-        if not pending:
+    def _fail_fast_shrink(self) -> Job | None:
+        """Return the one shrinking that follows the end of the search, unless it has begun."""
+        if self._early_shrinks:
+            return None
+        job = self._triage().first_shrink()
+        if job is None:
             raise _FailedFast
-
-        result, signature = pending[0], pending[0].found[0]
-        self._urgent_signatures.add(signature)
-        task = self.tasks[result.task]
-        return ShrinkJob(
-            task=task, signature=signature, run=result.run, jobs=self._trials_at_once()
-        )
-
-    def _trials_at_once(self) -> int:
-        """Return how many live trials all shrinking together may make at the same time."""
-        return min(self._workers.count, default_jobs())
+        self._early_shrinks.add(job.signature)
+        return job
 
     def _urgent_shrink(self) -> Job | None:
         """Return a shrinking that cannot wait for the last runs.
@@ -516,37 +478,23 @@ class Coordinator:
         Shrinking usually waits until all runs have ended.  But if a slow run is still going when
         only the reserve is left, an idle worker begins at once.
         """
-        has_more_than_reserve = self._fits(self._reserved_s())
+        has_more_than_reserve = self._fits(self._triage().reserved_s())
         if has_more_than_reserve:
             return None
-        for job in self._triage_jobs(self.groups()):
-            if isinstance(job, ShrinkJob) and job.signature not in self._urgent_signatures:
-                self._urgent_signatures.add(job.signature)
+        for job in self._triage_jobs():
+            if isinstance(job, ShrinkJob) and job.signature not in self._early_shrinks:
+                self._early_shrinks.add(job.signature)
                 return job
         return None
 
-    def _triage_jobs(self, groups: list[Group]) -> list[Job]:
-        """Return the jobs that shrink and repeat failed runs, as far as they fit into the time."""
-        tasks = {task.number: task for task in self.tasks}
-        chosen = self._shrinkable(groups)
-        parallelism = max(1, self._trials_at_once() // max(1, len(chosen)))
-        items: list[Job] = [
-            ShrinkJob(
-                task=tasks[result.task], signature=result.found[0], run=result.run, jobs=parallelism
-            )
-            for result in chosen
-        ]
-        items += [
-            RerunJob(task=tasks[result.task], attempt=attempt)
-            for result, attempt in pending_reruns(groups, tasks, self.spec.budget.reruns)
-        ]
-        return list(self._admit_jobs(items))
+    def _triage_jobs(self) -> list[Job]:
+        return list(self._admit_jobs(self._triage().jobs()))
 
     def _admit_jobs(self, items: Iterable[Job]) -> Iterator[Job]:
         """Yield items lazily, skipping those that no longer fit; that makes it ``BUDGET_SPENT``."""
         limit_s = self.spec.budget.seconds
         for job in items:
-            if not self._fits(self._expected_s(job)):
+            if not self._fits(self._estimates.expected_s(job)):
                 self._end_reason = EndReason.BUDGET_SPENT
             elif isinstance(job, ShrinkJob) and limit_s is not None:
                 yield msgspec.structs.replace(
@@ -558,56 +506,6 @@ class Coordinator:
     def _fits(self, seconds: float) -> bool:
         limit_s = self.spec.budget.seconds
         return limit_s is None or self.elapsed_s + seconds <= limit_s
-
-    def _reserved_s(self) -> float:
-        """Return the seconds to reserve for shrinking and repeating the failures found so far."""
-        if not (reserve_s := self.spec.budget.reserve_s):
-            return 0.0
-        # Reserve no time for a failure whose live trials would not fit into the reserve anyway.
-        chosen = self._shrinkable(
-            group_findings(self._sample_of_invalid_runs()), reserve_s - SHRINK_MARGIN_S
-        )
-
-        budget, needed_s = self.spec.budget, 0.0
-        for result in chosen:
-            task = self.tasks[result.task]
-            # Live trials keep all workers busy.
-            busy_workers = 1 if shrinks_in_simulator(task.options) else self._workers.count
-            needed_s += budget.shrink_s * busy_workers + budget.reruns * task.expected_seconds
-        return min(reserve_s, needed_s / self._workers.count)
-
-    def _shrinkable(self, groups: list[Group], seconds: float = math.inf) -> list[TaskResult]:
-        """Return the failed runs to shrink, as far as their live trials fit into ``seconds``."""
-        chosen = []
-        budget = self.spec.budget
-        seconds = min(seconds, (budget.seconds or math.inf) - self.elapsed_s)
-        for result in pending_shrinks(groups, budget.groups):
-            needed_s = 0.0
-            if not shrinks_in_simulator(self.tasks[result.task].options):
-                trials_s = TRIALS_MIN * result.seconds / self._trials_at_once()
-                needed_s = min(trials_s, budget.shrink_s)
-
-            if needed_s <= seconds:
-                chosen.append(result)
-                seconds -= needed_s
-        return chosen
-
-    def _sample_of_invalid_runs(self) -> CampaignResults:
-        """Return the first invalid runs."""
-        invalid = (run for run in self.results.by_task.values() if run.verdict == "invalid")
-        by_task = {run.task: run for run in islice(invalid, _FAILURES_SAMPLED_MAX)}
-        return CampaignResults(by_task=by_task, shrunk=self.results.shrunk)
-
-    def _expected_s(self, job: Job) -> float:
-        match job:
-            case ShrinkJob():
-                return min(self.spec.budget.shrink_s, _SHRINK_USEFUL_MIN_S)
-            case RunJob(task=task) | RerunJob(task=task) if task.is_random:
-                return task.expected_seconds + median_high(self._overheads_s or [0.0])
-            case RunJob(task=task) | RerunJob(task=task):
-                return max(task.expected_seconds, self._slowest_s[task.matrix])
-            case CanaryJob():
-                return 0.0
 
 
 class _PollingIterator:
