@@ -6,21 +6,18 @@ import asyncio
 import itertools
 import os
 import random
-from collections.abc import Callable, Collection, Coroutine, Iterable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Collection, Coroutine, Iterable, Iterator, Mapping
 from contextlib import ExitStack
-from dataclasses import replace
 from pathlib import Path
-from typing import Any, Final, Self, assert_never
+from typing import Any, Final, Self
 
-from hearsay.base.errors import BadInput
 from hearsay.base.names import NodeId
 from hearsay.base.tasks import spawn, wait_all
 from hearsay.base.units import SECOND, Nanos
-from hearsay.base.user_errors import UserCodeFailed
-from hearsay.base.wall_clock import RunClock, loop_deadline, monotonic_ns, pause
+from hearsay.base.wall_clock import RunClock, monotonic_ns, pause
 from hearsay.checker.inconclusive.failover import NEVER_ELECTED
 from hearsay.histories.calls.call import Ok, Outcome
-from hearsay.histories.cluster.event import Interference, InterferenceKind, Note, Wait
+from hearsay.histories.cluster.event import Interference, InterferenceKind, Note
 from hearsay.histories.cluster.poll import NodePoll
 from hearsay.histories.cluster.resources import Resource, resource_of
 from hearsay.histories.cluster.roles import Roles
@@ -46,7 +43,7 @@ from hearsay.system_under_test.interface.node_handle import LOG_FILE
 from hearsay.system_under_test.interface.system import Settling, System, knows_leader, overrides
 from hearsay.system_under_test.nodes.hooks import NodeHooks
 from hearsay.system_under_test.nodes.logs import AlarmScanner, LogFollower
-from hearsay.system_under_test.nodes.nodes import POLL_INTERVAL_S, Nodes
+from hearsay.system_under_test.nodes.nodes import Nodes
 from hearsay.system_under_test.nodes.polling import Poller
 from hearsay.system_under_test.nodes.run_channel import RunChannel
 from hearsay.system_under_test.nodes.user_code.client import Connections, RoutedClient
@@ -58,16 +55,12 @@ from hearsay.system_under_test.programs.processes.errors import HarnessInterfere
 from hearsay.workloads.client_options import Contact
 from hearsay.workloads.shapes import Answers
 from hearsay.worlds.live.monitors.trigger_events import TriggerEventWatcher
+from hearsay.worlds.live.routing import ClientRouter, effective_routing
+from hearsay.worlds.live.settler import Settler
 
 # The times and factors of this module are guesses.
 WATCH_INTERVAL_S: Final = 0.25
 """The seconds between two checks of which node leads, and of the nodes' logs and sockets."""
-
-REBOOTSTRAP_AFTER_S: Final = 6.0
-"""The seconds after which a healed cluster without a ready node is bootstrapped again."""
-
-DEGRADED_SETTLING_S: Final = 4.0
-"""The seconds that the others get to agree if a node is dead for good: they may wait for it."""
 
 RESTART_TIMEOUT_FACTOR: Final = 2
 """A restart or a recovery may always take this many times as long as the first start did."""
@@ -127,7 +120,7 @@ class LiveSystem:
         Raises:
             BadInput: Clients must follow the leader, but the system cannot name its leader.
         """
-        self._routing = _effective_routing(system, routing)
+        self._routing = effective_routing(system, routing)
         self.clients_keep_to_their_node: Final = (
             not system.clients.smart and routing is not Contact.LEADER
         )
@@ -135,7 +128,6 @@ class LiveSystem:
         self.channel: Final = RunChannel()
         self._directory = directory.resolve()
         self._clock = clock or RunClock()
-        self._cut_off = cut_off
 
         self._network = network = self._make_network(system, workload, rng, messages)
         self._views = NodeViews(
@@ -186,15 +178,32 @@ class LiveSystem:
         self._targeted_resources = {resource_of(kind_of(fault)) for fault in faults}
         self._has_read_only_faults = any(isinstance(fault, DiskReadOnly) for fault in faults)
         self._has_full_disk_faults = any(isinstance(fault, DiskFull) for fault in faults)
+        self._settler = Settler(
+            self.names,
+            self.nodes,
+            polling=self.polling,
+            disks=self.disks,
+            operator=self.operator,
+            permanently_down=self.permanently_down,
+            lacks_quorum=self.lacks_quorum,
+            report_alarms=self._report_alarms,
+        )
 
+        roles = nodes_by_role(system)
+        in_client_roles = [node for role in system.clients.roles for node in roles[role]]
+        self._client_nodes = in_client_roles or self.names
+        self._router = ClientRouter(
+            self._routing,
+            self.nodes,
+            self._client_nodes,
+            permanently_down=self.permanently_down,
+            cut_off=cut_off,
+        )
         self._pending_connects: dict[int, list[Connections]] = {n: [] for n in range(nodes)}
         """The connections that closed clients were still making, by their contact node."""
         self._first_clients: dict[ProcessId, RoutedClient] = {}
-        self._leader: str | None = None
         self._set_up_ns = 0
-        self._rebootstrap_timer: Callable[[], bool] | None = None
-        """Returns true once no node has been ready for too long; ``None`` while some node is."""
-        self._was_rebootstrapped = self._was_disk_full = False
+        self._was_disk_full = False
         self._watch_tasks: list[asyncio.Task[None]] = []
         self._logging = ExitStack()
 
@@ -244,9 +253,6 @@ class LiveSystem:
         self._clocks = clocks = Clocks(self.names, faults)
         self._supervisors = Supervisors(self.disks.handlers, clocks.handlers)
 
-        roles = nodes_by_role(system)
-        in_client_roles = [node for role in system.clients.roles for node in roles[role]]
-        self._client_nodes = in_client_roles or self.names
         self.controls = Controls(
             names=self.names,
             nodes=nodes,
@@ -256,7 +262,7 @@ class LiveSystem:
             members=operator,
             versions=nodes,
             custom=operator,
-            roles=roles,
+            roles=nodes_by_role(system),
             reports_leader=knows_leader(system),
             is_client_quorum=self._links.is_client_quorum,
         )
@@ -396,7 +402,7 @@ class LiveSystem:
         nodes = self._views.of_client(process, self.nodes.all, self.guarded.programs)
         # A smart client is called even while its node is down.
         serves = (lambda _: True) if self.guarded.system.clients.smart else self.nodes.is_serving
-        choose = self._node_selector(self._client_nodes, node_index)
+        choose = self._router.node_selector(node_index)
         return RoutedClient(self.guarded, nodes, serves, choose, self._pending_connects[node_index])
 
     def node_of(self, client: RoutedClient, outcome: Outcome) -> str:
@@ -407,45 +413,8 @@ class LiveSystem:
             return ""
         return client.last_node
 
-    def _node_selector(self, nodes: Sequence[str], node_index: int) -> Callable[[], str]:
-        """Return a function that names one of ``nodes`` for each call of a client."""
-
-        def or_fallback(node: str) -> str:
-            if node not in (absent := self.permanently_down()):
-                return node
-            return next((other for other in nodes if other not in absent), node)
-
-        first = node_index % len(nodes)
-        match self._routing:
-            case Contact.PINNED if self.guarded.system.clients.smart:
-                # It stays if its node is lost: a second client would start its session over.
-                pinned = or_fallback(nodes[first])
-                return lambda: pinned
-            case Contact.PINNED:
-                return lambda: or_fallback(nodes[first])
-            case Contact.ROAMING:
-                round_robin = itertools.cycle((*nodes[first:], *nodes[:first]))
-                return lambda: or_fallback(next(round_robin))
-            case Contact.LEADER:
-                return lambda: or_fallback(self._leader_for(nodes[first]))
-            case _:
-                assert_never(self._routing)
-
-    def _leader_for(self, own: str) -> str:
-        """Return the node that a client of the node ``own`` takes for the leader."""
-        # Suppose that the leader n0 is cut off.  Both sides need calls: the others to move on, and
-        # n0 to show stale answers.  So the clients of n0 stay with it for as long as it serves.
-        cut_off = self._cut_off()
-        if self._leader in cut_off:
-            return own
-        if own in cut_off and self.nodes.is_serving(own):
-            return own
-        return self._leader or own
-
     async def follow_leader(self) -> None:
-        """Send clients to the leader from now on, if it is known and serves clients."""
-        leader = await self.nodes.leader()
-        self._leader = leader if leader in self._client_nodes else None
+        await self._router.follow_leader()
 
     # --- interference ----------------------------------------------------------
 
@@ -512,100 +481,11 @@ class LiveSystem:
 
     async def probe_connectivity(self) -> str | None:
         """Say why some nodes are not in touch, or return ``None`` if all are."""
-        # A crashed node never comes back, so every probe would fail.  Its death is journaled
-        # anyway.
-        if self.nodes.crashed():
-            return None
-        try:
-            if overrides(self.guarded.system, "bootstrap") and not self._was_rebootstrapped:
-                await self._maybe_rebootstrap()
-            return (await self._check_settled()).disconnected
-        except UserCodeFailed as error:
-            return str(error)
-
-    async def _maybe_rebootstrap(self) -> None:
-        """Restart a healed cluster in which no node gets ready, so that it is bootstrapped.
-
-        It may need that although some node ran all the time: one that was only waiting to join.
-        """
-        reasons = await asyncio.gather(*map(self.nodes.not_ready_reason, self.names))
-        is_any_ready = any(reason is None for reason in reasons)
-        if is_any_ready:
-            self._rebootstrap_timer = None
-        elif self._rebootstrap_timer is None:
-            self._rebootstrap_timer = loop_deadline(
-                max(REBOOTSTRAP_AFTER_S, self.nodes.restart_timeout_min_s / 4)
-            )
-        elif self._rebootstrap_timer():
-            self._was_rebootstrapped = True
-            await self.nodes.kill(*self.names)
-            await self.nodes.start(*self.names)
-
-    async def _check_settled(self) -> Settling:
-        """Say which node is not ready, or else return the answer of ``System.unsettled``.
-
-        Raises:
-            UserCodeFailed: The method timed out or has a bug.
-        """
-        present = [name for name in self.names if name not in self.permanently_down()]
-        for name in present:
-            problem = await self.nodes.not_ready_reason(name)
-            if problem is None and self.disks.is_down_with_damage(name):
-                problem = "it is starting with damaged files"
-            if problem is not None:
-                return Settling(reason=f"{name}: {problem}", disconnected=f"{name}: {problem}")
-        if not present:
-            return Settling()
-        return await self.guarded.unsettled(tuple(self.nodes[name] for name in present))
+        return await self._settler.probe_connectivity()
 
     async def settle(self, seconds: float) -> Settling:
         """Wait for at most ``seconds`` until the system is at rest, and say how it is then."""
-        is_expired = loop_deadline(seconds)
-        is_degraded_expired = loop_deadline(DEGRADED_SETTLING_S)
-        while True:
-            user_code_failed = gives_up = False
-            try:
-                state = await self._check_settled()
-            except UserCodeFailed as error:
-                state = Settling(reason=str(error))
-                user_code_failed = True
-            self.nodes.require_no_early_death()
-            await self._report_alarms()
-
-            if lagging := self._lagging():
-                reasons = (state.reason, *(f"{wait.node} {wait.reason}" for wait in lagging))
-                state = Settling(reason="; ".join(filter(None, reasons)), waits=tuple(lagging))
-            elif dead := self.nodes.crashed():
-                # The system will never be whole again, so wait only while the others may yet agree.
-                have_survivors_agreed = state.reason is None
-                gives_up = have_survivors_agreed or self.lacks_quorum() or is_degraded_expired()
-                state = Settling(reason=f"{', '.join(dead)} died for good", waits=state.waits)
-                user_code_failed = False
-
-            if state.reason is None:
-                return self._describe_settled(state)
-            if gives_up or is_expired() or self.guarded.user_error is not None:
-                if user_code_failed:  # The user's code failed, so the system is not to blame.
-                    self.guarded.report_user_error(state.reason)
-                return state
-            await pause(POLL_INTERVAL_S)
-
-    def _describe_settled(self, state: Settling) -> Settling:
-        if down := ", ".join(sorted(self.disks.absent)):
-            return Settling(summary=f"left down with damaged files: {down}")
-        summary = state.summary
-        if self._was_rebootstrapped:
-            summary += ", after a restart of all nodes and a bootstrap"
-        return replace(state, summary=summary, waits=())
-
-    def _lagging(self) -> list[Wait]:
-        """Return the members that are behind, unless a death has left them without a leader."""
-        leader = self.polling.leader()
-        if self.nodes.crashed() and (leader is None or self.lacks_quorum()):
-            return []
-        absent = {*self.permanently_down(), *self.operator.removed}
-        members = {node.name: node.role for node in self.nodes.all if node.name not in absent}
-        return self.polling.lag.lagging(members, leader)
+        return await self._settler.settle(seconds)
 
     # --- watching --------------------------------------------------------------
 
@@ -620,10 +500,7 @@ class LiveSystem:
         self._watch_tasks.append(spawn(watch()))
 
     def usage_notes(self) -> Iterator[Note]:
-        """Yield a note on each kind of planned faults that the nodes have evaded.
-
-        Then yield one on the resources that the nodes have used since they were set up.
-        """
+        """Yield a note on each kind of planned faults that the nodes evaded, and a summary."""
         now = self._clock.now()
         reasons = {
             Resource.FILES: self.disks.describe_bypass(),
@@ -635,6 +512,12 @@ class LiveSystem:
                 text = f"faults could not reach the {resource.value}: {reason}"
                 yield Note(time=now, text=text, topic="bypass")
 
+        used = self._resources_used()
+        names = ", ".join(f"{'' if used[resource] else 'no '}{resource.value}" for resource in used)
+        yield Note(time=now, text=f"the nodes used {names}", used=used, bypassed=bypassed)
+
+    def _resources_used(self) -> dict[Resource, bool]:
+        """Return for each resource whether the nodes have used it since they were set up."""
         # ``None`` means that the run could not tell whether a resource was used.
         measured = {
             Resource.FILES: self.disks.has_written,
@@ -644,9 +527,7 @@ class LiveSystem:
             measured[Resource.PEER_LINKS] = self._links.has_peer_traffic
             if self._links.is_client_quorum():
                 measured[Resource.QUORUM_LINKS] = True
-        used = {resource: is_used for resource, is_used in measured.items() if is_used is not None}
-        names = ", ".join(f"{'' if used[resource] else 'no '}{resource.value}" for resource in used)
-        yield Note(time=now, text=f"the nodes used {names}", used=used, bypassed=bypassed)
+        return {resource: is_used for resource, is_used in measured.items() if is_used is not None}
 
     def report_failed_assertions(self) -> None:
         """Tell the run of the new ones; they are kept until it has begun."""
@@ -662,19 +543,3 @@ class LiveSystem:
         if self.channel.has_begun:  # Before the run begins, alarms cannot be journaled.
             for alarm in self._alarms.new_alarms():
                 self.channel.listener.on_log_alarm(alarm.node, alarm.line, alarm.pattern)
-
-
-def _effective_routing(system: System, requested: Contact) -> Contact:
-    """Return how clients choose a node; raise ``BadInput`` if ``system`` does not allow that."""
-    if system.clients.smart:
-        return Contact.PINNED  # Such a client chooses its nodes by itself.
-    if requested is Contact.LEADER and not knows_leader(system):
-        raise BadInput(
-            f"--option clients=leader: {type(system).__name__} has no method leader(); add one"
-        )
-    if requested is not Contact.PINNED and system.locks_end_with_holder:
-        raise BadInput(
-            f"--option clients={requested.value}: {type(system).__name__} has"
-            " locks_end_with_holder, so each client must stay at its node; leave this out"
-        )
-    return requested

@@ -38,6 +38,7 @@ from hearsay.options.user_objects import UserObjects
 from hearsay.planning.defaults import with_defaults
 from hearsay.system_under_test.nodes import nodes
 from hearsay.workloads.client_options import Contact
+from hearsay.worlds.live import settler
 from hearsay.worlds.live import system as live_system
 from hearsay.worlds.live.system import LiveSystem
 from tests.listeners import begin_run
@@ -286,7 +287,7 @@ async def test_bootstrap_precedes_the_restarts_only_if_all_nodes_were_down(tmp_p
 async def test_a_slow_first_start_extends_the_limits_after_faults(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(live_system, "REBOOTSTRAP_AFTER_S", 0)
+    monkeypatch.setattr(settler, "REBOOTSTRAP_AFTER_S", 0)
     clock, own = RunClock(), Bootstrapped()
 
     def take_an_hour(_: object, __: Node) -> None:
@@ -310,7 +311,7 @@ async def test_a_slow_first_start_extends_the_limits_after_faults(
 async def test_healed_cluster_is_bootstrapped_once_if_no_node_gets_ready(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, is_stranded: bool
 ) -> None:
-    monkeypatch.setattr(live_system, "REBOOTSTRAP_AFTER_S", 0)
+    monkeypatch.setattr(settler, "REBOOTSTRAP_AFTER_S", 0)
     monkeypatch.setattr(live_system, "RESTART_TIMEOUT_FACTOR", 0)
     unready: set[str] = set()
 

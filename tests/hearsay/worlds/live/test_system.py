@@ -18,7 +18,8 @@ from hearsay.base.user_errors import UserCodeFailed
 from hearsay.histories.cluster.event import Completed, LagChecked, Note
 from hearsay.nemesis.supervisor.supervisor import Supervisors
 from hearsay.store.full_disk import describe_full_disk
-from hearsay.worlds.live.system import DEGRADED_SETTLING_S, REBOOTSTRAP_AFTER_S, LiveSystem
+from hearsay.worlds.live.settler import DEGRADED_SETTLING_S, REBOOTSTRAP_AFTER_S
+from hearsay.worlds.live.system import LiveSystem
 from tests.hearsay.worlds.live.virtual_cluster import Store, VirtualCluster, events_of
 
 
