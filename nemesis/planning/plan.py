@@ -146,48 +146,55 @@ def plan(
         # A short run has only one sequence, which must not always be about the leader.
         leader_first = False
 
-    steps: list[TimedFault] = []
-    for _ in range(at_once):
+    def sample_windows_and_templates() -> tuple[list[_Window], Iterator[FaultTemplate]]:
         # A paced plan uses no windows, but skipping their draws would change every seed's schedule.
         windows = _sample_windows(rng, until_ns, timing)
         templates = _interleave(rng, templates_by_kind, leader_first=leader_first)
         if parameters_rng is not None:
             templates = map(partial(sample_parameters, parameters_rng), templates)
+        return windows, templates
 
-        # A run that is too short for ``timing`` has no time to wait for the system, either.
-        # Such a run gets one window, at a quarter of its length instead of at ``first_ns``.
-        is_long = windows[0].start_ns == timing.first_ns
-        if is_paced and (is_long or at_leader):
-            deadline_ns = until_ns - round(scale * _TAIL_MS) * MS
-            if has_sequences:
-                steps = SequenceSampler(
-                    rng=rng,
-                    templates=templates,
-                    kinds=templates_by_kind,
-                    nodes=nodes,
-                    catalogue=catalogue,
-                    scale=scale,
-                    at_once=at_once,
-                    at_events=at_events,
-                    at_leader=at_leader,
-                    lasting_ns=lasting_ns,
-                ).steps(round(scale * _FIRST_MS[0]) * MS, deadline_ns)
-                break  # The faults of a sequence already overlap, so one plan is enough.
+    # A run that is too short for ``timing`` has no time to wait for the system, either.
+    waits_for_system = is_paced and (at_leader or _begins_as_timed(until_ns, timing))
+    paced_deadline_ns = until_ns - round(scale * _TAIL_MS) * MS
+    heal_ns = until_ns - timing.tail_ns
+
+    if waits_for_system and has_sequences:
+        # The faults of a sequence already overlap, so one plan is enough.
+        _windows, templates = sample_windows_and_templates()
+        sampler = SequenceSampler(
+            rng=rng,
+            templates=templates,
+            kinds=templates_by_kind,
+            nodes=nodes,
+            catalogue=catalogue,
+            scale=scale,
+            at_once=at_once,
+            at_events=at_events,
+            at_leader=at_leader,
+            lasting_ns=lasting_ns,
+        )
+        first_ns = round(scale * _FIRST_MS[0]) * MS
+        return _with_healing(sampler.steps(first_ns, paced_deadline_ns), heal_ns)
+
+    steps: list[TimedFault] = []
+    for _ in range(at_once):
+        windows, templates = sample_windows_and_templates()
+        if waits_for_system:
             steps += _plan_paced(
                 rng,
                 templates,
-                deadline_ns,
+                paced_deadline_ns,
                 catalogue,
                 scale=scale,
                 at_events=at_events,
                 is_single_node=len(nodes) == 1,
             )
         elif at_events:
-            deadline_ns = until_ns - timing.tail_ns
-            steps += _fill_with_follow_ups(rng, windows, templates, catalogue, deadline_ns)
+            steps += _fill_with_follow_ups(rng, windows, templates, catalogue, heal_ns)
         else:
             steps += _fill_windows(windows, templates, until_ns, timing)
-    return _with_healing(steps, until_ns - timing.tail_ns)
+    return _with_healing(steps, heal_ns)
 
 
 class _Window(NamedTuple):
@@ -271,15 +278,38 @@ def _fill_with_follow_ups(
 
         first = steps_of(next(templates), at_ns + overrun_ns, duration_ns)
         window_ns = end_ns - at_ns - duration_ns
-        # The two parts are the fault and its follow-up. The plan ends at the first that does not
-        # fit; but if it is still empty, it gets as much of that part as there is room for.
+        # The two parts are the fault and its follow-up.  The plan ends at one that does not fit.
         for part in add_follow_up(rng, first, next(templates), window_ns, catalogue):
-            fitting = [step for step in part if step.end_ns <= deadline_ns]
-            if len(fitting) < len(part):
-                return steps or fitting or [replace(part[0], duration_ns=Nanos(duration_ns))]
+            if any(step.end_ns > deadline_ns for step in part):
+                return steps or _cut_to_fit(part, deadline_ns, duration_ns)
             steps += part
         overrun_ns = max(0, max(step.end_ns for step in steps) - end_ns)
     return steps
+
+
+def _cut_to_fit(
+    series: Sequence[TimedFault], deadline_ns: int, duration_ns: int
+) -> list[TimedFault]:
+    """Return the steps that end by ``deadline_ns``, or else the first, cut to ``duration_ns``."""
+    fitting = [step for step in series if step.end_ns <= deadline_ns]
+    return fitting or [replace(series[0], duration_ns=Nanos(duration_ns))]
+
+
+def _is_too_short(until_ns: int, timing: FaultTiming) -> bool:
+    """Return whether a run has no room for even one fault with ``timing``."""
+    available_ns = until_ns - timing.first_ns - timing.tail_ns
+    return available_ns < timing.duration_min_ns + timing.recovery_ns
+
+
+def _short_run_window(until_ns: int) -> _Window:
+    return _Window(start_ns=until_ns // 4, duration_ns=until_ns // 2)
+
+
+def _begins_as_timed(until_ns: int, timing: FaultTiming) -> bool:
+    """Return whether the first window begins at ``first_ns``, as it does in a long enough run."""
+    if _is_too_short(until_ns, timing):
+        return _short_run_window(until_ns).start_ns == timing.first_ns
+    return _floor_to_ms(timing.first_ns) == timing.first_ns
 
 
 def _sample_windows(rng: random.Random, until_ns: int, timing: FaultTiming) -> list[_Window]:
@@ -288,11 +318,11 @@ def _sample_windows(rng: random.Random, until_ns: int, timing: FaultTiming) -> l
     Each fault and each recovery gets its minimum time, and the time left over is shared out at
     random, so all faults always fit. Times are rounded down to whole milliseconds.
     """
+    if _is_too_short(until_ns, timing):
+        return [_short_run_window(until_ns)]
+
     available_ns = until_ns - timing.first_ns - timing.tail_ns
     min_ns = timing.duration_min_ns + timing.recovery_ns
-    if available_ns < min_ns:
-        return [_Window(start_ns=until_ns // 4, duration_ns=until_ns // 2)]
-
     count = max(1, available_ns // timing.interval_ns)
     # On average, a fault gets twice as much of the spare time as the recovery after it.
     shares = [(rng.expovariate(1.0), rng.expovariate(2.0)) for _ in range(count)]
