@@ -20,7 +20,7 @@ from hearsay.base.wall_clock import pause
 from hearsay.histories.calls.call import Add, Ok, Read
 from hearsay.histories.op import ProcessId
 from hearsay.nemesis.conditions import ReadOnly
-from hearsay.nemesis.disks import crash_points, disks
+from hearsay.nemesis.disks import crash_points, damaged_starts
 from hearsay.nemesis.faults.damage import FlipBit, RestoreFile, TruncateFile, WipeDisk, ZeroBlock
 from hearsay.nemesis.faults.disk import CrashTorn, DiskFull, DiskReadOnly
 from hearsay.nemesis.faults.fault import Fault
@@ -175,7 +175,7 @@ async def test_a_removed_node_may_refuse_its_damaged_files_too(tmp_path: Path) -
 async def test_damage_is_not_fixed_because_a_broken_disk_keeps_the_node_down(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(disks, "UPTIME_MIN_S", 0)
+    monkeypatch.setattr(damaged_starts, "UPTIME_MIN_S", 0)
     async with sets(tmp_path, faults=[DiskReadOnly(All())]) as system:
         (node,) = system.names
         await system.disks.impose_on_disk(node, ReadOnly())
@@ -207,7 +207,7 @@ async def test_damage_hits_the_same_node_again(tmp_path: Path) -> None:
 async def test_a_lost_disk_makes_the_next_start_a_first_one(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(disks, "UPTIME_MIN_S", 0)
+    monkeypatch.setattr(damaged_starts, "UPTIME_MIN_S", 0)
     async with sets(tmp_path) as system:
         kind, requested = type(system.guarded.system), list[Node]()
         command = kind.command
