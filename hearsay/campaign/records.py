@@ -307,7 +307,7 @@ class CampaignDirectory:
 
         Raises:
             CampaignLocked: Another process runs this campaign.
-            EnvironmentFailure: The directory cannot be opened.
+            EnvironmentFailure: The directory cannot be opened or locked.
         """
         self.path = path
         try:
@@ -318,7 +318,9 @@ class CampaignDirectory:
             fcntl.flock(self._lock_fd, fcntl.LOCK_EX | fcntl.LOCK_NB)
         except OSError as error:
             os.close(self._lock_fd)
-            raise CampaignLocked(f"{path}: another process is running this campaign") from error
+            if isinstance(error, BlockingIOError):
+                raise CampaignLocked(f"{path}: another process is running this campaign") from error
+            raise EnvironmentFailure(f"{path}: cannot be locked: {error.strerror}") from error
         self._records_fd: int | None = None
 
     def __enter__(self) -> Self:

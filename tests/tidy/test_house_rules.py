@@ -7,6 +7,7 @@ import re
 from collections.abc import Iterator
 from typing import Any
 
+import pytest
 import typer
 
 from hearsay.cli.main import create_app
@@ -47,6 +48,7 @@ def _is_named_it_or_each(node: ast.AST) -> bool:
             return False
 
 
+@pytest.mark.deep
 def test_no_variable_is_named_it_or_each() -> None:
     binding = re.compile(
         r"\b(for|lambda|as)\b[\w, ()*]* (it|each)\b[,:)]|\b(it|each) (in|:?=) |[(,] ?(it|each): "

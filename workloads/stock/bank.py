@@ -49,6 +49,8 @@ from hearsay.workloads.options import option
 from hearsay.workloads.shapes import VALUE
 
 STORE: Final = "bank"
+_AMOUNT_MAX: Final = 1 << 16
+"""An amount is made from 16 bits of a random number."""
 
 
 class Funds(Enum):
@@ -70,7 +72,9 @@ class Bank(Workload):
     acknowledged_min, concurrency_min = 50, 2
 
     accounts: int = option(8, "number of accounts", least=2)
-    amount_max: int = option(10, "largest amount of a transfer; the smallest is 1", least=1)
+    amount_max: int = option(
+        10, "largest amount of a transfer; the smallest is 1", least=1, most=_AMOUNT_MAX
+    )
     snapshots_percent: int = option(
         50, "percentage of calls that read all accounts; the rest are transfers", most=100
     )

@@ -15,7 +15,7 @@ import pickle
 import subprocess
 import sys
 from collections.abc import Callable, Iterable, Iterator
-from contextlib import suppress
+from contextlib import ExitStack, suppress
 from itertools import islice
 from typing import Any, Final, Self
 
@@ -58,19 +58,22 @@ class DaskWorkers:
         """
         self._settings = settings
         self._on_tick = on_tick
-        self._cluster: Any = None
+        self._resources = ExitStack()
         try:
+            cluster: Any = scheduler
             if scheduler is None:
-                self._cluster = LocalCluster(
+                cluster = LocalCluster(
                     n_workers=process_count,
                     threads_per_worker=1,
                     host="127.0.0.1",
                     dashboard_address=None,
                 )
-            self._client = Client(self._cluster or scheduler, timeout=CONNECT_TIMEOUT_S)
+                self._resources.callback(cluster.close)
+            self._client = Client(cluster, timeout=CONNECT_TIMEOUT_S)
+            self._resources.callback(self._client.close)
             self._client.wait_for_workers(1, timeout=CONNECT_TIMEOUT_S)
         except (OSError, TimeoutError, ValueError) as error:
-            self._close_cluster()
+            self._resources.close()
             problem = "cannot start a Dask cluster on this machine"
             if scheduler is not None:
                 problem = f"cannot use the Dask scheduler at {scheduler}"
@@ -80,8 +83,7 @@ class DaskWorkers:
         return self
 
     def __exit__(self, *_: object) -> None:
-        self._client.close()
-        self._close_cluster()
+        self._resources.close()
 
     @property
     def count(self) -> int:
@@ -126,10 +128,6 @@ class DaskWorkers:
                 return failure_record(job, str(lost), 0.0)
             case error:
                 raise error
-
-    def _close_cluster(self) -> None:
-        if self._cluster is not None:
-            self._cluster.close()
 
 
 def run_job_on_worker(settings: WorkerSettings, job: Job) -> Record:

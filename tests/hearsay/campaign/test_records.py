@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import errno
 from pathlib import Path
 
 import pytest
@@ -67,6 +68,17 @@ def test_a_campaign_is_conducted_by_one_process_at_a_time(tmp_path: Path) -> Non
     with CampaignDirectory(tmp_path), pytest.raises(CampaignLocked, match="another process"):
         CampaignDirectory(tmp_path)
     CampaignDirectory(tmp_path).close()
+
+
+def test_a_file_system_without_locks_is_not_taken_for_another_process(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    def refuse(_fd: int, _operation: int) -> None:
+        raise OSError(errno.ENOLCK, "No locks available")
+
+    monkeypatch.setattr("fcntl.flock", refuse)
+    with pytest.raises(EnvironmentFailure, match="cannot be locked: No locks available"):
+        CampaignDirectory(tmp_path)
 
 
 def test_an_unwritable_directory_is_the_environments_fault(tmp_path: Path) -> None:
