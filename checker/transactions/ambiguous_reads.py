@@ -292,11 +292,7 @@ def ambiguity_of(
     """
     columns, writes = inferred.columns, inferred.writes
 
-    # List the writes of each repeated version, in the order in which they completed.
-    is_repeated = (columns.f == WRITE) & (writes.repeated[columns.argument] == 1)
-    repeated_writes = np.flatnonzero(is_repeated)
-    completed_ns = columns.completed[writes.txn_of[repeated_writes]]
-    repeated_writes = repeated_writes[np.argsort(completed_ns, kind="stable")]
+    repeated_writes = _repeated_writes_by_completion(inferred)
     writes_of_version: dict[int, list[int]] = {}
     for step in repeated_writes.tolist():
         writes_of_version.setdefault(int(columns.argument[step]), []).append(step)
@@ -341,6 +337,14 @@ def ambiguity_of(
         governing_delete=governing_delete,
         blind_delete_of_choice=blind_delete_of_choice,
     )
+
+
+def _repeated_writes_by_completion(inferred: Inferred) -> Int64s:
+    """Return the writes of the repeated versions, in the order in which they completed."""
+    columns, writes = inferred.columns, inferred.writes
+    steps = np.flatnonzero((columns.f == WRITE) & (writes.repeated[columns.argument] == 1))
+    completed_ns = columns.completed[writes.txn_of[steps]]
+    return steps[np.argsort(completed_ns, kind="stable")]
 
 
 class _Choices(NamedTuple):
@@ -402,9 +406,8 @@ def _maybe_idle_deletes(inferred: Inferred, repeated_writes: Int64s) -> Iterator
         if columns.values[columns.argument[delete]] is not None or columns.outcome[txn] == FAILED:
             continue
 
-        on_key = [
-            step for step in range(*columns.offset[txn : txn + 2]) if columns.key[step] == key
-        ]
+        of_txn = range(columns.offset[txn], columns.offset[txn + 1])
+        on_key = [step for step in of_txn if columns.key[step] == key]
         first_write = next(at for at, step in enumerate(on_key) if columns.f[step] == WRITE)
         steps = on_key[first_write:]
         if (inferred.problem_flags[steps] & INTERNAL).any():

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator
+from collections.abc import Container, Iterable, Iterator
 from dataclasses import replace
 
 from hearsay.checker.transactions.anomalies import Finding, title_of
@@ -30,7 +30,6 @@ def find_vanishing_txns(
     ``rows``, those on dependency cycles, are examined. ``known`` has the earlier findings; if a
     fractured read among them shows the same thing, its evidence is reused.
     """
-    columns = inferred.columns
     cyclic = dict.fromkeys(rows)
     fractured_by_wr_edge_and_missed_key = {}
     for finding in known:
@@ -39,29 +38,38 @@ def find_vanishing_txns(
             fractured_by_wr_edge_and_missed_key[saw, missed.key] = finding
 
     for row in cyclic:
-        key_of_seen_writer: dict[int, int] = {}  # The key whose read showed each writer so far.
-        for micro_op in describer.micro_ops(row):
-            if columns.f[micro_op] != READ:
-                continue
-            key = int(columns.key[micro_op])
-            vanished = []
-            if inferred.external[micro_op]:  # The transaction has not written this key yet.
-                vanished = [
-                    writer
-                    for writer in key_of_seen_writer
-                    if _misses_write(inferred, describer, micro_op, writer, is_list_append)
-                ]
-            if vanished:
-                wr_edge = CycleEdge(
-                    src=vanished[0], dst=row, kind=WR, key=key_of_seen_writer[vanished[0]]
-                )
-                fractured = fractured_by_wr_edge_and_missed_key.get((wr_edge, key))
-                yield _vanishing_finding(wr_edge, key, fractured, describer)
-                break
+        if found := _first_vanishing(
+            inferred, describer, row, cyclic, is_list_append=is_list_append
+        ):
+            wr_edge, missed_key = found
+            fractured = fractured_by_wr_edge_and_missed_key.get((wr_edge, missed_key))
+            yield _vanishing_finding(wr_edge, missed_key, fractured, describer)
 
-            source = _last_other_writer(inferred, describer, micro_op, reader=row)
-            if source is not None and source in cyclic:
-                key_of_seen_writer.setdefault(source, key)
+
+def _first_vanishing(
+    inferred: Inferred,
+    describer: TxnDescriber,
+    row: int,
+    cyclic: Container[int],
+    *,
+    is_list_append: bool,
+) -> tuple[CycleEdge, int] | None:
+    """Return the edge by which ``row`` saw a writer, and the key at which it then missed it."""
+    columns = inferred.columns
+    key_of_seen_writer: dict[int, int] = {}  # The key whose read showed each writer so far.
+    for micro_op in describer.micro_ops(row):
+        if columns.f[micro_op] != READ:
+            continue
+        key = int(columns.key[micro_op])
+        if inferred.external[micro_op]:  # The transaction has not written this key yet.
+            for writer, seen_key in key_of_seen_writer.items():
+                if _misses_write(inferred, describer, micro_op, writer, is_list_append):
+                    return CycleEdge(src=writer, dst=row, kind=WR, key=seen_key), key
+
+        source = _last_other_writer(inferred, describer, micro_op, reader=row)
+        if source is not None and source in cyclic:
+            key_of_seen_writer.setdefault(source, key)
+    return None
 
 
 def _last_other_writer(

@@ -15,6 +15,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
+from functools import cached_property
 from typing import Final, NamedTuple
 
 import numpy as np
@@ -112,9 +113,13 @@ def find_cycles(
     """Find example cycles for the anomalies in a dependency graph, short ones first.
 
     A *class* is the set of cycles that show one anomaly, such as G1c. Each class in the graph gets
-    at least one example, with two exceptions. If there is a plain G1c, say, G1c-process and
-    G1c-realtime are skipped. And an anomaly other than G0 to G2 or a fractured read is skipped if
-    the anomalies found so far already rule out every consistency model that forbids it.
+    at least one example, with three exceptions:
+
+    - If there is a plain G1c, say, G1c-process and G1c-realtime are skipped.
+    - An anomaly other than G0 to G2 or a fractured read is skipped if the anomalies found so far
+      already rule out every consistency model that forbids it.
+    - The search for a class that may have no cycle has a work limit.  A special class is then
+      undecided.  One of G0 to G2 is just left out, because a worse one has been found.
 
     Args:
         graph: The dependencies, with process and realtime edges.
@@ -185,20 +190,23 @@ class _CyclicSubgraph:
         count, component = strong_components(
             self.node_count, self.src[path_edges], self.dst[path_edges]
         )
+        src, dst = component[self.src], component[self.dst]
+        condensation = _Condensation(count, src, dst, path_edges[np.argsort(-src[path_edges])])
 
-        src_component, dst_component = component[self.src], component[self.dst]
-
-        # Paths lead only to components with lower numbers.  So the highest comes first in
-        # topological order, and an rw edge to a lower one closes no cycle.
-        path_edges = path_edges[np.argsort(-src_component[path_edges])]
-        candidates = np.flatnonzero((self.kind == RW) & (src_component <= dst_component))
-        candidates = candidates[np.argsort(dst_component[candidates])]
+        # No path leads back up from a lower component, so an rw edge to one closes no cycle.
+        candidates = np.flatnonzero((self.kind == RW) & (src <= dst))
+        candidates = candidates[np.argsort(dst[candidates])]
 
         closes = np.zeros(len(self.src), dtype=np.bool_)
         for begin in range(0, len(candidates), _MASK_BITS):
             batch = candidates[begin : begin + _MASK_BITS]
-            closes[batch] = _closes_cycle(batch, path_edges, src_component, dst_component, count)
+            closes[batch] = condensation.closes_cycle(batch)
         return np.flatnonzero(closes)
+
+    @cached_property
+    def g_single_edges(self) -> Int64s:
+        """The rw edges of plain G-single cycles, with which most special cycles begin, too."""
+        return self.closing_rw_edges((WW, WW_INFERRED, WR))
 
     def rw_edges_only_after(self, before_rw: Sequence[int], extras: Sequence[int]) -> Int64s:
         """Return the rw edges of cycles in which only certain kinds of edge precede an rw edge.
@@ -229,24 +237,38 @@ class _CyclicSubgraph:
         return chosen
 
 
-def _closes_cycle(
-    candidates: Int64s, path_edges: Int64s, src: Int32s, dst: Int32s, node_count: int
-) -> list[int]:
-    """Return 1 for each of the edges ``candidates`` whose end reaches its start by ``path_edges``.
+class _Condensation(NamedTuple):
+    """A graph in which each strongly connected component of the ``path_edges`` is one node.
 
-    Those must be in topological order, and lead to no higher nodes.  The candidate u -> v sets its
-    own bit at v, the bits flow along the paths, and we look for that bit at u.
+    Attributes:
+        component_count: The number of those nodes.
+        src_component, dst_component: The ends of every edge of the graph.
+        path_edges: The edges of which paths may consist.  None leads to a higher component, and
+            they are in topological order: those that leave the highest component come first.
     """
-    # Only the edges between the candidates' highest and lowest ends can lie on their paths.
-    highest, lowest = dst[candidates].max(), src[candidates].min()
-    between = path_edges[(src[path_edges] <= highest) & (dst[path_edges] >= lowest)]
 
-    reached_by = [0] * node_count
-    for bit, v in enumerate(dst[candidates].tolist()):
-        reached_by[v] |= 1 << bit
-    for tail, head in zip(src[between].tolist(), dst[between].tolist(), strict=True):
-        reached_by[head] |= reached_by[tail]
-    return [reached_by[u] >> bit & 1 for bit, u in enumerate(src[candidates].tolist())]
+    component_count: int
+    src_component: Int32s
+    dst_component: Int32s
+    path_edges: Int64s
+
+    def closes_cycle(self, candidates: Int64s) -> list[int]:
+        """Return 1 for each of the edges ``candidates`` from whose end a path leads to its start.
+
+        The candidate u -> v sets its own bit at v, the bits flow along the paths, and we look for
+        that bit at u.
+        """
+        src, dst, path_edges = self.src_component, self.dst_component, self.path_edges
+        # Only the edges between the candidates' highest and lowest ends can lie on their paths.
+        highest, lowest = dst[candidates].max(), src[candidates].min()
+        between = path_edges[(src[path_edges] <= highest) & (dst[path_edges] >= lowest)]
+
+        reached_by = [0] * self.component_count
+        for bit, v in enumerate(dst[candidates].tolist()):
+            reached_by[v] |= 1 << bit
+        for tail, head in zip(src[between].tolist(), dst[between].tolist(), strict=True):
+            reached_by[head] |= reached_by[tail]
+        return [reached_by[u] >> bit & 1 for bit, u in enumerate(src[candidates].tolist())]
 
 
 class _WorkLimits(NamedTuple):
@@ -266,6 +288,20 @@ class _WorkLimits(NamedTuple):
         return _WorkLimits(to_find=left, to_improve=left)
 
 
+class _Shortest(NamedTuple):
+    """The result of one search for a shortest cycle.
+
+    Attributes:
+        path: The edges of the shortest cycle that was found; empty if none was.
+        work: The number of edges that were looked at.
+        gave_up: True if the search reached its work limit before it had found any cycle.
+    """
+
+    path: list[int]
+    work: int
+    gave_up: bool
+
+
 class _CycleSearch:
     """Collects example cycles of each anomaly from the cyclic part of a dependency graph."""
 
@@ -280,44 +316,35 @@ class _CycleSearch:
         self._known = tuple(known)
         self._requested = frozenset().union(*map(implied_by, requested))
         self._deadline = deadline
-        self._g_single_edges: Int64s = np.empty(0, dtype=np.int64)
-        """The rw edges of plain G-single cycles.  ``find_adya_cycles`` finds them, at some cost,
-        and most special cycles begin with one."""
         self.found: list[Cycle] = []
         self.undecided: list[str] = []
 
     def find_adya_cycles(self) -> None:
         """Find cycles of G0 to G2 and their variants, from the worst class to the mildest."""
-        # Once G1c has been searched for, G1c-process and G1c-realtime are skipped.
-        searched_classes: set[str] = set()
+        with_candidates: set[str] = set()
         for suffix in SUFFIXES:
             extras = EXTRA_EDGE_KINDS[suffix]
             all_kinds = (WW, WW_INFERRED, WR, RW, *extras)
-            if not searched_classes and self._subgraph.is_acyclic(all_kinds):
+            if not with_candidates and self._subgraph.is_acyclic(all_kinds):
                 continue  # One pass over the graph has saved one for each class.
 
-            # A candidate lies on a cycle of its class or of a worse one. So only the worst class
-            # that has candidates is certain to have a cycle.
-            worse_class_exists = False
-            for cycle_class in _ADYA:
-                if cycle_class.name in searched_classes:
-                    worse_class_exists = True
-                    continue
+            for rank, cycle_class in enumerate(_ADYA):
+                if cycle_class.name in with_candidates:
+                    continue  # After plain G1c, say, G1c-process and G1c-realtime are skipped.
                 start_edges = self._candidates(cycle_class, extras)
-                if cycle_class is G_SINGLE and not extras:
-                    self._g_single_edges = start_edges
-                if not len(start_edges):
-                    continue
-                searched_classes.add(cycle_class.name)
-                self._search(cycle_class, suffix, start_edges, must_exist=not worse_class_exists)
-                worse_class_exists = True
+                if len(start_edges):
+                    with_candidates.add(cycle_class.name)
+                    # A candidate lies on a cycle of its class or of a worse one.  So only the
+                    # worst class that has candidates is certain to have a cycle.
+                    is_worst = with_candidates.isdisjoint(worse.name for worse in _ADYA[:rank])
+                    self._search(cycle_class, suffix, start_edges, must_exist=is_worst)
 
     def find_special_cycles(self) -> None:
         """Find special cycles, such as fractured reads, that Adya's classes do not single out."""
         subgraph = self._subgraph
         for cycle_class in (FRACTURED_READ, G_CURSOR, WRITE_CONFLICT, CAUSAL_VIOLATION):
             if cycle_class is FRACTURED_READ or self._rules_out_more(cycle_class):
-                self._search(cycle_class, "", self._g_single_edges, must_exist=False)
+                self._search(cycle_class, "", subgraph.g_single_edges, must_exist=False)
         if self._rules_out_more(PREFIX_VIOLATION):
             self._search(
                 PREFIX_VIOLATION, "", subgraph.rw_edges_only_after((WR,), ()), must_exist=True
@@ -351,7 +378,7 @@ class _CycleSearch:
                 # A cycle of ww edges alone is a G1c, too, if one of them is only inferred.
                 return subgraph.edges_on_cycles(edges, WW_INFERRED)
             case "G-single":
-                return subgraph.closing_rw_edges(depends)
+                return subgraph.closing_rw_edges(depends) if extras else subgraph.g_single_edges
             case "G-nonadjacent":
                 return subgraph.rw_edges_only_after(depends, extras)
             case _:
@@ -397,13 +424,13 @@ class _CycleSearch:
                 return
             touches_example = shown[subgraph.src[start_edges]] | shown[subgraph.dst[start_edges]]
             start_edges = start_edges[touches_example == 0]
-            path, work = self._shortest(
+            path, work, gave_up = self._shortest(
                 cycle_class, EXTRA_EDGE_KINDS[suffix], start_edges, avoid, limits
             )
             if not path:
                 # The work limit leaves no Adya class undecided: such a search has one only after a
                 # worse class was found, and that one already rules out the same models.
-                if not examples and work >= limits.to_find and cycle_class not in _ADYA:
+                if gave_up and not examples and cycle_class not in _ADYA:
                     self.undecided.append(cycle_class.name)
                 return
 
@@ -434,8 +461,8 @@ class _CycleSearch:
         start_edges: Int64s,
         avoid: UInt8s,
         limits: _WorkLimits,
-    ) -> tuple[list[int], int]:
-        """Return the edges of the shortest cycle found, and how many edges were looked at.
+    ) -> _Shortest:
+        """Search from each of ``start_edges`` in turn, and keep the shortest cycle.
 
         The search stops early at a cycle of length two, or at its ``limits``.
         """
@@ -461,7 +488,7 @@ class _CycleSearch:
             work_max = limits.to_improve if best else limits.to_find
             if length_max < _LENGTH_MIN or work_done >= work_max:
                 break
-        return best, work_done
+        return _Shortest(best, work_done, gave_up=not best and work_done >= limits.to_find)
 
     def _path_to(self, vertex: int, tree: SearchTree, states: int) -> list[int]:
         """Return the edges by which the last search reached ``vertex`` after its start edge."""

@@ -13,8 +13,10 @@ although it saw it; if B did, C missed A's. Consistent view allows neither.
 from __future__ import annotations
 
 from bisect import bisect
+from collections import deque
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass
+from functools import cached_property
 from heapq import heapify, heappop, heappush
 from types import MappingProxyType
 from typing import Final, NamedTuple, TypeAlias
@@ -28,15 +30,17 @@ from hearsay.checker.transactions.cycles.classes import CycleEdge
 from hearsay.checker.transactions.cycles.find import find_cycles
 from hearsay.checker.transactions.cycles.graph import Graph, cyclic_edge_mask, strong_components
 from hearsay.checker.transactions.describer import TxnDescriber
-from hearsay.checker.transactions.inference.base import Inferred, writer_mask
+from hearsay.checker.transactions.inference.base import Inferred, only_writer, writer_mask
 from hearsay.checker.transactions.polygraph.problem import (
     Accesses,
     initial_txn,
     polygraph_of,
     write_of_each_read,
+    writes_made_by,
+    writes_read_by,
 )
 from hearsay.checker.transactions.polygraph.solve import Solution
-from hearsay.histories.columns.columns import Int64s
+from hearsay.histories.columns.columns import Int32s, Int64s
 from hearsay.histories.columns.txn_columns import OK, READ
 
 FORBIDDEN_ANOMALY: Final[Mapping[str, str]] = MappingProxyType(
@@ -53,6 +57,8 @@ FORBIDDEN_ANOMALY: Final[Mapping[str, str]] = MappingProxyType(
 
 _TRIES_MAX: Final = 500
 """The most orders of commits that one search tries, each a possible level of recursion; a guess."""
+
+_NO_WRITER: Final = -1
 
 Pair: TypeAlias = tuple[int, int]
 """Two transactions that wrote the same key, the earlier one first."""
@@ -84,6 +90,35 @@ class _Read(NamedTuple):
     micro_op: int
     source: int | None
     key: int
+
+
+class _WriteOrder:
+    """The order of each key's writes, if transactions commit in the order ``rank``."""
+
+    def __init__(self, accesses: Accesses, rank: Int64s) -> None:
+        self._rank = rank
+        # These three arrays are sorted by key, and then by the rank of the writer.
+        self._writes = np.lexsort((rank[accesses.writer], accesses.key))
+        self._keys = accesses.key[self._writes]
+        self._writers = accesses.writer[self._writes]
+
+    def overwriters(self) -> Int32s:
+        """Return, for each write of ``Accesses``, who writes its key next, or ``_NO_WRITER``."""
+        overwriter = np.full(len(self._writes), _NO_WRITER, dtype=np.int32)
+        next_has_same_key = self._keys[:-1] == self._keys[1:]
+        overwriter[self._writes[:-1]] = np.where(next_has_same_key, self._writers[1:], _NO_WRITER)
+        return overwriter
+
+    def writers_between(self, key: int, *, after: int, through: int) -> list[int]:
+        """Return the writers of ``key`` that commit after one transaction, up to another."""
+        begin = bisect(self._keys_and_ranks, (key, self._rank[after]))
+        end = bisect(self._keys_and_ranks, (key, self._rank[through]))
+        writers: list[int] = self._writers[begin:end].tolist()
+        return writers
+
+    @cached_property
+    def _keys_and_ranks(self) -> list[tuple[int, int]]:
+        return list(zip(self._keys.tolist(), self._rank[self._writers].tolist(), strict=True))
 
 
 class CaseSearch:
@@ -222,12 +257,11 @@ class CaseSearch:
 
     def _forbidden_cycle(self, rank: Int64s) -> Case | None:
         """Return a cycle that the model forbids, if transactions commit in the order ``rank``."""
-        accesses = self._accesses
-        ordered_writes = np.lexsort((rank[accesses.writer], accesses.key))
+        order = _WriteOrder(self._accesses, rank)
         if self._model in ("monotonic-atomic-view", "update-atomic"):
-            return next(self._missed_write_cases(ordered_writes, rank), None)
+            return next(self._missed_write_cases(order), None)
 
-        graph = self._graph_for(ordered_writes)
+        graph = self._graph_for(order)
         cycles = find_cycles(
             graph,
             cyclic_edge_mask(graph),
@@ -242,40 +276,26 @@ class CaseSearch:
         cycle = min(found, key=len, default=None)
         return None if cycle is None else Case(self._assumptions_of(cycle, rank), cycle)
 
-    def _graph_for(self, ordered_writes: Int64s) -> Graph:
+    def _graph_for(self, order: _WriteOrder) -> Graph:
         """Return the dependencies if the writes of each key took effect in this order."""
         accesses, graph = self._accesses, self._inferred.graph
-        next_writer = np.full(len(ordered_writes), -1, dtype=np.int32)
-        has_next = np.diff(accesses.key) == 0
-        next_writer[ordered_writes[:-1]] = np.where(
-            has_next, accesses.writer[ordered_writes[1:]], -1
-        )
+        write_count, read_count = len(accesses.writer), len(accesses.reader)
 
         # The writer and the readers of each write come before the writer of the next.
         src = np.append(accesses.writer, accesses.reader)
-        overwritten = np.append(np.arange(len(ordered_writes)), write_of_each_read(accesses))
-        dst = next_writer[overwritten]
-        kind = np.repeat(
-            np.array([WW, RW], dtype=np.uint8), [len(ordered_writes), len(accesses.reader)]
-        )
+        overwritten = np.append(np.arange(write_count), write_of_each_read(accesses))
+        dst = order.overwriters()[overwritten]
+        kind = np.repeat(np.array([WW, RW], dtype=np.uint8), [write_count, read_count])
         key = accesses.key[overwritten]
-        is_edge = (dst >= 0) & (src != dst) & (src != initial_txn(accesses))
+        is_edge = (dst != _NO_WRITER) & (src != dst) & (src != initial_txn(accesses))
         return graph.with_edges(src[is_edge], dst[is_edge], kind[is_edge], key[is_edge])
 
-    def _missed_write_cases(self, ordered_writes: Int64s, rank: Int64s) -> Iterator[Case]:
+    def _missed_write_cases(self, order: _WriteOrder) -> Iterator[Case]:
         """Yield a cycle for each read that missed the write of a transaction that it had to see.
 
         Under monotonic atomic view, a read must see the transactions that earlier reads saw. Under
         update atomicity, it must see all that its transaction read from or overwrote.
-
-        Args:
-            ordered_writes: The writes, sorted by key and then by ``rank``.
-            rank: The position of each transaction in the order of commits.
         """
-        accesses = self._accesses
-        sort_keys = list(
-            zip(accesses.key.tolist(), rank[accesses.writer[ordered_writes]].tolist(), strict=True)
-        )
         is_update = self._model == "update-atomic"
         for row in np.flatnonzero(self._inferred.columns.outcome == OK).tolist():
             reads = self._reads_of(row)
@@ -287,11 +307,7 @@ class CaseSearch:
                 must_see = reads if is_update else reads[:i]
                 key_by_seen_txn = {read.source: read.key for read in must_see}
 
-                # The read has missed the writers of its key that commit between its source and
-                # its own transaction.
-                begin = bisect(sort_keys, (key, rank[source]))
-                end = bisect(sort_keys, (key, rank[row]))
-                for missed in accesses.writer[ordered_writes[begin:end]].tolist():
+                for missed in order.writers_between(key, after=source, through=row):
                     miss = CycleEdge(src=row, dst=missed, kind=RW, key=key)
                     if missed in key_by_seen_txn:
                         saw = CycleEdge(src=missed, dst=row, kind=WR, key=key_by_seen_txn[missed])
@@ -311,36 +327,32 @@ class CaseSearch:
 
         The initial state counts as a transaction, numbered as in ``Accesses``.
         """
-        writes = self._inferred.writes
-        for version in reversed(self._describer.versions_read(micro_op)):
-            if writes.repeated[version] or writes.writer[version] < 0:
-                return None
-            if (writer := int(writes.txn_of[writes.writer[version]])) != row:
-                return writer
-            if not self._is_list_append:
-                return None
-        return initial_txn(self._accesses)
+        newest_first = reversed(self._describer.versions_read(micro_op))
+        writers = (only_writer(self._inferred, version) for version in newest_first)
+        initial = initial_txn(self._accesses)
+        if self._is_list_append:  # Before the reader's own appends, a list shows those of others.
+            return next((writer for writer in writers if writer != row), initial)
+        writer = next(writers, initial)
+        return None if writer == row else writer
 
     def _keys_written(self, row: int) -> set[int]:
-        accesses = self._accesses
-        own = accesses.write[accesses.write_offset[row] : accesses.write_offset[row + 1]]
-        return set(accesses.key[own].tolist())
+        return set(self._accesses.key[writes_made_by(self._accesses, row)].tolist())
 
     def _assumptions_of(self, cycle: Sequence[CycleEdge], rank: Int64s) -> tuple[Pair, ...]:
-        """Return pairs of writers such that the cycle arises in every order that has them all."""
+        """Return pairs of writers such that the cycle arises in every order that has them all.
+
+        The writes that the cycle only passes, on its way to a later one, do not matter.  So the
+        *chain* T1 -ww-> T2 -ww-> T3 on one key gives the single pair (T1, T3).
+        """
         pairs: list[Pair] = []
-        # This is the edge that began the last pair, while that may be extended.  For example,
-        # T1 -ww-> T2 -ww-> T3 on one key gives the single pair (T1, T3).
-        chain_start: CycleEdge | None = None
-        for edge in cycle:
-            if chain_start is not None and _continues_chain(chain_start, edge):
-                # The writes that the cycle only passes, on its way to a later one, do not matter.
-                pairs[-1] = pairs[-1][0], edge.dst
-            elif (older := self._older_writer(edge, rank)) is not None:
-                pairs.append((older, edge.dst))
-                chain_start = edge
-            else:
-                chain_start = None
+        edges = deque(cycle)
+        while edges:
+            chain_start = chain_end = edges.popleft()
+            if (older := self._older_writer(chain_start, rank)) is None:
+                continue
+            while edges and _continues_chain(chain_start, edges[0]):
+                chain_end = edges.popleft()
+            pairs.append((older, chain_end.dst))
         return tuple(pairs)
 
     def _older_writer(self, edge: CycleEdge, rank: Int64s) -> int | None:
@@ -350,11 +362,13 @@ class CaseSearch:
         older: int | None = edge.src
         if edge.kind == RW:  # The version that was read must be older than the one missed.
             accesses = self._accesses
-            seen = accesses.read[slice(*accesses.read_offset[edge.src : edge.src + 2])]
-            sources = accesses.writer[seen[accesses.key[seen] == edge.key]].tolist()
+            seen = writes_read_by(accesses, edge.src)
+            seen_of_key = seen[accesses.key[seen] == edge.key]
+            sources = accesses.writer[seen_of_key].tolist()
             older = min(sources, key=rank.__getitem__, default=None)
         return older if older is not None and rank[older] < rank[edge.dst] else None
 
 
 def _continues_chain(chain_start: CycleEdge, edge: CycleEdge) -> bool:
-    return edge.kind == WW and edge.key == chain_start.key and edge.dst != chain_start.src
+    closes_the_cycle = edge.dst == chain_start.src
+    return edge.kind == WW and edge.key == chain_start.key and not closes_the_cycle

@@ -83,6 +83,16 @@ def initial_txn(accesses: Accesses) -> int:
     return accesses.txn_count - 1
 
 
+def writes_made_by(accesses: Accesses, txn: int) -> Int64s:
+    """Return the writes of the transaction ``txn``."""
+    return accesses.write[accesses.write_offset[txn] : accesses.write_offset[txn + 1]]
+
+
+def writes_read_by(accesses: Accesses, txn: int) -> Int64s:
+    """Return the writes of others that the transaction ``txn`` read."""
+    return accesses.read[accesses.read_offset[txn] : accesses.read_offset[txn + 1]]
+
+
 def write_of_each_read(accesses: Accesses) -> Int64s:
     """Return the write that was read, for each element of ``accesses.reader``."""
     return np.repeat(np.arange(len(accesses.key)), np.diff(accesses.reader_offset))
