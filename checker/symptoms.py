@@ -124,15 +124,7 @@ def _register_misses(key: str, ops: Sequence[Op], model: ValueModel) -> Iterable
     """
     writes, answers = _writes_and_answers(ops, model)
     invoked_ns = [write.invoked for write in writes]
-
-    # A write has certainly taken effect once it is acknowledged, or an answer has shown it.
-    written_by_ns: dict[int, int] = {
-        number: op.completed if isinstance(op.outcome, Ok) else FOREVER
-        for number, op in enumerate(writes)
-    }
-    written_by_ns[_INITIAL] = _BEFORE_THE_RUN_NS
-    for op, shown in answers:
-        written_by_ns[shown] = min(written_by_ns[shown], op.completed)
+    written_by_ns = _times_certainly_written(writes, answers)
     last_seen_ns = {shown: op.invoked for op, shown in answers}
 
     # For each write, the time by which it or one that began later had certainly taken effect.
@@ -156,6 +148,18 @@ def _register_misses(key: str, ops: Sequence[Op], model: ValueModel) -> Iterable
             first = missed[0]
             misses[shown] = MissedWrite(key, writes[first], written_by_ns[first], op, is_seen_again)
     return misses.values()
+
+
+def _times_certainly_written(writes: Sequence[Op], answers: Sequence[_Answer]) -> dict[int, int]:
+    """Return, by the number of each write, when it was first acknowledged or shown by an answer."""
+    written_by_ns: dict[int, int] = {
+        number: op.completed if isinstance(op.outcome, Ok) else FOREVER
+        for number, op in enumerate(writes)
+    }
+    written_by_ns[_INITIAL] = _BEFORE_THE_RUN_NS
+    for op, shown in answers:
+        written_by_ns[shown] = min(written_by_ns[shown], op.completed)
+    return written_by_ns
 
 
 def _suffix_minima(times_ns: Sequence[int]) -> list[int]:
