@@ -115,13 +115,7 @@ def read_run_traces(run: RunDirectory, record: RunRecord, events: Sequence[Event
         return at_ns if -_MARGIN_NS < at_ns < end_ns + _MARGIN_NS else None
 
     traces = {n: read_partial_trace(path, n) for n, path in files.items() if n not in changed}
-    changed_warnings = [
-        f"the trace of {node} was changed or lost after the run, so it is left out"
-        for node in changed
-    ]
-    missing_warnings = _missing_trace_warnings(
-        [node for node in nodes if node not in changed], traces
-    )
+    unchanged = [node for node in nodes if node not in changed]
     faults = [event for event in without_calls(events) if isinstance(event, FaultBegan)]
 
     def hit_by(effect: Effect) -> set[str]:
@@ -141,9 +135,9 @@ def read_run_traces(run: RunDirectory, record: RunRecord, events: Sequence[Event
         steps=dict.fromkeys(nodes, ()) | steps,
         # Hearsay has killed the nodes itself, so torn lines are expected.
         warnings=(
-            *changed_warnings,
+            *map(_changed_trace_warning, changed),
             *_unknown_field_warnings(traces),
-            *missing_warnings,
+            *_missing_trace_warnings(unchanged, traces),
         ),
         reports_restarts=True,
         may_lose_state=hit_by(Effect.LOSES_DATA | Effect.CHANGES_MEMBERS),
@@ -221,6 +215,10 @@ def _unknown_field_warnings(traces: Mapping[str, PartialTrace]) -> Iterator[str]
             if field not in reported:
                 reported.add(field)
                 yield f"{trace.file}: line {line}: the field {field} is unknown, and was not used"
+
+
+def _changed_trace_warning(node: str) -> str:
+    return f"the trace of {node} was changed or lost after the run, so it is left out"
 
 
 def _missing_trace_warnings(

@@ -95,6 +95,21 @@ class _Answer(NamedTuple):
     values: tuple[Hashable, ...]
 
 
+class _Sightings(NamedTuple):
+    """What the answers before a read say about the write that it misses.
+
+    Attributes:
+        may_have_arrived: True if some answer has a value that can reflect the write.
+        good: The operations that certainly show the write.  A value that was written twice does
+            not count, because it does not tell which of the writes a read has seen.
+        bad: The operations that certainly lack the write, although they should show it.
+    """
+
+    may_have_arrived: bool
+    good: Sequence[Op] = ()
+    bad: Sequence[Op] = ()
+
+
 def trace_miss(history: History, evidence: Sequence[Op], read: Op) -> Miss | None:
     """Return what the node of ``read`` had shown of the write in ``evidence`` that it misses.
 
@@ -111,28 +126,20 @@ def trace_miss(history: History, evidence: Sequence[Op], read: Op) -> Miss | Non
     # The writes that test recovery after the final reads may rightly take time to show.
     writes = [write for op in history.through_final_reads().ops for write in _writes(op)]
 
-    earlier_answers = [
+    earlier = [
         answer
         for answer in answers
         if answer.key == missed.key and answer.op.invoked <= read.invoked and answer.op is not read
     ]
-    good_values = _values_that_reflect(missed, writes)
-    if all(good_values.isdisjoint(answer.values) for answer in earlier_answers):
-        return _never_arrived(missed, read, writes, answers)
+    writes_of_key = [write for write in writes if write.key == missed.key]
+    if _overwrites_register(missed.op):
+        sightings = _register_sightings(missed, writes_of_key, earlier, read_values[missed.key])
+    else:
+        sightings = _element_sightings(missed, writes_of_key, earlier)
 
-    # A value that was written twice does not tell which of the writes a read has seen.
-    of_key = [write for write in writes if write.key == missed.key]
-    counts = Counter(write.value for write in of_key)
-    written_once = {value for value, count in counts.items() if count == 1}
-    older_values = {write.value for write in of_key if precedes(write.op, missed.op)}
-    older_answers = {(value,) for value in older_values & written_once}
-    return _vanished_or_intermittent(
-        missed,
-        read,
-        earlier_answers,
-        good_values=good_values & written_once,
-        stale_answers={read_values[missed.key], *older_answers},
-    )
+    if not sightings.may_have_arrived:
+        return _never_arrived(missed, read, writes, answers)
+    return _vanished_or_intermittent(missed.op, read, sightings)
 
 
 def _missed_write(
@@ -150,38 +157,64 @@ def _missed_write(
     return max(missed, key=lambda write: write.op.invoked)
 
 
-def _values_that_reflect(write: _Written, writes: Sequence[_Written]) -> set[Hashable]:
-    """Return the value of ``write`` and, in a register, the values that have replaced it."""
-    if not _overwrites_register(write.op):
-        return {write.value}
-    newer = (other for other in writes if other.key == write.key and precedes(write.op, other.op))
-    return {write.value, *(other.value for other in newer)}
+def _register_sightings(
+    missed: _Written,
+    writes_of_key: Sequence[_Written],
+    answers: Sequence[_Answer],
+    wrong_answer: tuple[Hashable, ...],
+) -> _Sightings:
+    """Find the ``answers`` that show ``missed`` or a newer value, and those that are stale."""
+    written_once = _values_written_once(writes_of_key)
+    newer = {write.value for write in writes_of_key if precedes(missed.op, write.op)}
+    older = {write.value for write in writes_of_key if precedes(write.op, missed.op)}
+
+    fresh = {missed.value, *newer}
+    certainly_fresh = fresh & written_once
+    # An answer that is neither fresh nor one of these may show a concurrent write.
+    stale_answers = {wrong_answer, *((value,) for value in older & written_once)}
+    after_write = (answer for answer in answers if precedes(missed.op, answer.op))
+    return _Sightings(
+        may_have_arrived=any(not fresh.isdisjoint(answer.values) for answer in answers),
+        good=[answer.op for answer in answers if not certainly_fresh.isdisjoint(answer.values)],
+        bad=[answer.op for answer in after_write if answer.values in stale_answers],
+    )
+
+
+def _element_sightings(
+    missed: _Written, writes_of_key: Sequence[_Written], answers: Sequence[_Answer]
+) -> _Sightings:
+    """Find the ``answers`` that have the element, and those that lack it after one had it."""
+    having = [answer.op for answer in answers if missed.value in answer.values]
+    if not having:
+        return _Sightings(may_have_arrived=False)
+    if missed.value not in _values_written_once(writes_of_key):
+        return _Sightings(may_have_arrived=True)
+
+    after_arrival = (answer for answer in answers if precedes(having[0], answer.op))
+    lacking = [answer.op for answer in after_arrival if missed.value not in answer.values]
+    return _Sightings(may_have_arrived=True, good=having, bad=lacking)
+
+
+def _values_written_once(writes: Sequence[_Written]) -> set[Hashable]:
+    counts = Counter(write.value for write in writes)
+    return {value for value, count in counts.items() if count == 1}
 
 
 def _vanished_or_intermittent(
-    write: _Written,
-    read: Op,
-    earlier: Sequence[_Answer],
-    *,
-    good_values: set[Hashable],
-    stale_answers: set[tuple[Hashable, ...]],
+    write: Op, read: Op, sightings: _Sightings
 ) -> Vanished | Intermittent | None:
-    """Find where the ``earlier`` answers stop showing ``good_values``."""
-    good = [answer.op for answer in earlier if not good_values.isdisjoint(answer.values)]
-    if not good or not precedes(good[-1], read):
+    """Find where the answers before ``read`` stop showing ``write``, if that is clear."""
+    if not sightings.good:
+        return None
+    last_good = sightings.good[-1]
+    if not precedes(last_good, read):
         return None
 
-    if _overwrites_register(write.op):  # Any other value may be that of a concurrent write.
-        after_write = (answer for answer in earlier if precedes(write.op, answer.op))
-        bad = [answer.op for answer in after_write if answer.values in stale_answers]
-    else:
-        after_good = (answer for answer in earlier if precedes(good[0], answer.op))
-        bad = [answer.op for answer in after_good if good_values.isdisjoint(answer.values)]
-
-    if bad and precedes(bad[0], good[-1]):
-        return Intermittent(write=write.op)
-    first_bad = next((op for op in bad if precedes(good[-1], op)), read)
-    return Vanished(write=write.op, last_good=good[-1], first_bad=first_bad)
+    came_back = bool(sightings.bad) and precedes(sightings.bad[0], last_good)
+    if came_back:
+        return Intermittent(write=write)
+    first_bad = next((op for op in sightings.bad if precedes(last_good, op)), read)
+    return Vanished(write=write, last_good=last_good, first_bad=first_bad)
 
 
 def _overwrites_register(op: Op) -> bool:
@@ -248,7 +281,7 @@ def _answers(op: Op) -> Iterator[_Answer]:
         if isinstance(step, Read | CompareAndSet | Dequeue | Poll):
             key, values = full_key(op, step.key), identities_of(elements_of(answer))
             if isinstance(step, Poll):
-                values = values[1::2]  # The others are offsets.
+                values = values[1::2]  # A poll returns (offset, element, offset, element, ...).
             if own:
                 values = tuple(value for value in values if (key, value) not in own)
             yield _Answer(op, key, values)

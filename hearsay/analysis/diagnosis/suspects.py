@@ -112,9 +112,7 @@ def explain_by_faults(history: History, anomaly: Anomaly, culprit: Op) -> Explan
 
     ``culprit`` is the operation with the wrong answer.
     """
-    evidence = [history.op(index) for index in anomaly.evidence if index < len(history.ops)]
-    if anomaly.kind == "lost-entry":  # The proof also has a later batch, which was not lost.
-        evidence = [evidence[0], culprit]
+    evidence = _evidence_of(history, anomaly, culprit)
     is_miss = not _MISSES.isdisjoint((anomaly.kind, anomaly.symptom))
     if is_miss:
         evidence = _without_writes_seen(evidence, culprit)
@@ -146,6 +144,14 @@ def explain_by_faults(history: History, anomaly: Anomaly, culprit: Op) -> Explan
         return Explanation(text, pairs[0].blamed)
     calm = describe_calm(history.faults, interval.first_bad_ns, clock)
     return Explanation(join_sentences(interval.description, calm))
+
+
+def _evidence_of(history: History, anomaly: Anomaly, culprit: Op) -> list[Op]:
+    """Return the operations of the proof that bear on when the violation arose."""
+    cited = [history.op(index) for index in anomaly.evidence if index < len(history.ops)]
+    if anomaly.kind == "lost-entry":  # The proof also has a later batch, which was not lost.
+        return [cited[0], culprit]
+    return cited
 
 
 def _interval_of_proof(

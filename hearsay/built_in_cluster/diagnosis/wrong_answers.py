@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass
 from typing import Final, NamedTuple
 
@@ -174,20 +174,20 @@ class TraceDiagnoser:
         Only a leader executes writes, and only those that were sent before it appended them.  If
         no attempt went to a leader, then a node forwarded one; most likely one it did not answer.
         """
-        # Each filter below is skipped if it would leave no attempt.
         sent = self._attempts[op.index]
         if (origin := self._origin_of(op)) is not None:
             leader, appended_at = origin
-            sent = [attempt for attempt in sent if attempt.departed <= appended_at] or sent
-            sent = [attempt for attempt in sent if attempt.node == leader] or sent
+            sent = _narrow(sent, lambda attempt: attempt.departed <= appended_at)
+            sent = _narrow(sent, lambda attempt: attempt.node == leader)
 
-        to_leaders = []
-        for attempt in sent:
-            # An unanswered request may have arrived at any time until its operation ended.
-            state = self._state_of(replace(attempt, returned=attempt.returned or op.completed))
-            if state is None or state.may_lead:
-                to_leaders.append(attempt)
-        return to_leaders or [attempt for attempt in sent if attempt.returned is None] or sent
+        if to_leaders := [attempt for attempt in sent if self._may_have_met_leader(attempt, op)]:
+            return to_leaders
+        return _narrow(sent, lambda attempt: attempt.returned is None)
+
+    def _may_have_met_leader(self, attempt: Attempt, op: Op) -> bool:
+        # An unanswered request may have arrived at any time until its operation ended.
+        state = self._state_of(replace(attempt, returned=attempt.returned or op.completed))
+        return state is None or state.may_lead
 
     def _origin_of(self, op: Op) -> tuple[str, int] | None:
         """Return the node that first appended an applied entry of ``op``, and when, if known."""
@@ -331,6 +331,11 @@ class TraceDiagnoser:
             return _State(applied, f"the leader of term {term}")
         by_then = f"{newest.node} was already the leader of term {newest.term}"
         return _State(applied, f"the deposed leader of term {term} ({by_then})")
+
+
+def _narrow(attempts: Sequence[Attempt], test: Callable[[Attempt], bool]) -> Sequence[Attempt]:
+    """Return the attempts that pass ``test``, or all of them if none does."""
+    return [attempt for attempt in attempts if test(attempt)] or attempts
 
 
 def _only_reads(op: Op) -> bool:
