@@ -128,6 +128,8 @@ class QueueCodec(ObjectCodec):
         if all(entry.f != "drain" for entry in entries):
             return codec
 
+        # ``never_dequeued`` is still empty in this pass.  That is harmless: it decides only how
+        # many dequeues of unknown outcome a drain stands for, and those are not counted here.
         remaining: dict[str, Counter[Hashable]] = {}
         first_info_drain: dict[str, int] = {}
         for invocation, completion in calls_of(entries):
@@ -156,21 +158,26 @@ class QueueCodec(ObjectCodec):
 
         key, argument = self.split_key(invocation)
         key, taken = (key, None) if completion is None else self.split_answer(key, completion)
-        if completion is None or completion.type != "ok":
-            # It stands for at least one dequeue, so that the call appears in the history.
-            count = self.never_dequeued.get(invocation.number) or 1
-            yield from [DecodedOp(Dequeue(key), outcome_without_answer(completion))] * count
-        elif not isinstance(taken, list | None):
-            raise CodecError("a drain must return a list of all elements that it took", completion)
-        elif not taken:
-            yield DecodedOp(Dequeue(key), Ok())  # It found the queue empty.
+        if completion is not None and completion.type == "ok":
+            yield from _answered_drain(key, taken, completion)
+        else:
+            yield from self._unanswered_drain(key, taken, invocation, completion)
 
-        if isinstance(taken, list) and completion is not None and completion.type != "fail":
-            # Even a drain of unknown outcome may say what it received before it broke off.
-            yield from (DecodedOp(Dequeue(key), Ok(to_scalar(element))) for element in taken)
         # A drain takes no argument, but its invocation may repeat the answer.
         if argument != taken:
             yield from report_unused_argument(argument, invocation)
+
+    def _unanswered_drain(
+        self, key: str, taken: Data, invocation: HistoryEntry, completion: HistoryEntry | None
+    ) -> Iterator[DecodedOp]:
+        """Yield the dequeues of a drain that failed, or whose outcome is unknown."""
+        outcome = outcome_without_answer(completion)
+        # It stands for at least one dequeue, so that the call appears in the history.
+        count = max(1, self.never_dequeued.get(invocation.number, 0))
+        yield from [DecodedOp(Dequeue(key), outcome)] * count
+
+        if isinstance(outcome, Indeterminate) and isinstance(taken, list):
+            yield from _dequeues_of(key, taken)  # It received these before it broke off.
 
     def decode_call(self, key: str, value: Data, invocation: HistoryEntry) -> Call:
         match invocation.f:
@@ -187,3 +194,16 @@ class QueueCodec(ObjectCodec):
         if isinstance(call, Dequeue) and output is not None:
             return decoded_ok(call, to_scalar(output))
         return super(QueueCodec, self).decode_answer(call, argument, output, entry)
+
+
+def _answered_drain(key: str, taken: Data, completion: HistoryEntry) -> Iterable[DecodedOp]:
+    """Return the dequeues of a drain that ended "ok"."""
+    if not isinstance(taken, list | None):
+        raise CodecError("a drain must return a list of all elements that it took", completion)
+    if not taken:
+        return [DecodedOp(Dequeue(key), Ok())]  # It found the queue empty.
+    return _dequeues_of(key, taken)
+
+
+def _dequeues_of(key: str, elements: Iterable[Data]) -> Iterator[DecodedOp]:
+    return (DecodedOp(Dequeue(key), Ok(to_scalar(element))) for element in elements)

@@ -589,27 +589,32 @@ def _parse_description(text: str, line: int, renames: Mapping[str, str]) -> _Cal
     args = _parse_list(parts["arguments"])
     answer_text = parts["answer"] or ""
     answers = _parse_list(answer_text[1:-1] if answer_text.startswith("(") else answer_text)
-    is_versioned = f in READS and len(answers) == 3  # A value, its version and an error.
-    if len(answers) > 1 and not is_versioned:
+    is_versioned_read = f in READS and len(answers) == 3  # A value, its version and an error.
+    if len(answers) > 1 and not is_versioned_read:
         raise MalformedRecord(f"{text[:60]!r} has more than one answer", line)
+    answer = answers[0] if answers else None
 
     if f not in READS:
         key, argument = _split_arguments(f, args)
-        answer, error = _described_answer(f, answers[0] if answers else None, answer_text)
-        return _Call(f, key, argument, answer, error)
+        output, error = _described_answer(f, answer, answer_text)
+        return _Call(f, key, argument, output, error)
 
     if len(args) > 1:
         raise MalformedRecord(f"{text[:60]!r} reads more than one key", line)
     key = args[0] if args else None
-    if is_versioned:
+    if is_versioned_read:
         value, version, status = answers
         return _Call(
             f, key, input=None, output=[value, _integer(version)], error=_error_unless_ok(status)
         )
+    return _Call(f, key, input=None, output=answer, error=_error_of_read(answer_text))
+
+
+def _error_of_read(answer_text: str) -> str:
+    """Return the answer of a described read if it is an error, and "" if it is a value."""
     is_not_found = _NOT_FOUND_ERROR.fullmatch(_error_name(answer_text))
     sounds_like_error = answer_text in _INDETERMINATE_ERRORS or is_not_found
-    error = answer_text if sounds_like_error and not _is_quoted(answer_text) else ""
-    return _Call(f, key, input=None, output=answers[0] if answers else None, error=error)
+    return answer_text if sounds_like_error and not _is_quoted(answer_text) else ""
 
 
 def _split_arguments(f: str, args: list[Data]) -> tuple[Data, Data]:
