@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import Callable, Generator
 from enum import Enum, auto
 from typing import Final
 
@@ -90,10 +90,8 @@ class Ending:
         self._final_reads: FinalReads | None = None
         self._is_connected = False
         self._connectivity_error: str | None = None
-        self._read_wait = _ReadWait.UNDECIDED
-        self._awaits_lag_result = False
-        self._is_lagging = False
-        """Whether the latest wait for the nodes to catch up was in vain."""
+        self._lag_result: bool | None = None
+        """The answer to ``AwaitCatchUp``: whether the nodes have caught up; ``None`` until then."""
         self._steps = self._run()
 
     def advance(self) -> None:
@@ -134,11 +132,10 @@ class Ending:
     ) -> None:
         state = self._state
         if state.phase is Phase.CATCHING_UP:
-            self._awaits_lag_result = False
-            self._is_lagging = not caught_up
+            self._lag_result = caught_up
         # After an interrupt, the nodes have had too little time to catch up.
         elif state.phase is Phase.CHECKING_LAG and not state.is_aborted:
-            self._awaits_lag_result = False
+            self._lag_result = caught_up
             reads_from, reads_until = self._final_reads_interval()
             checked = LagChecked(
                 time=state.now,
@@ -156,31 +153,35 @@ class Ending:
         yield from self._await_connectivity()
         self._recovery.record_healing(self._processes.next_op, self._read_back.protected_keys)
         self.limit.begin_reads()
-        yield from self._await_reads()
+        read_wait = yield from self._await_reads()
 
         # The final reads come first, because a write could overwrite the evidence of a loss.  But
         # some systems serve reads only after a write, and a user's checker may need them last.
-        if self._read_wait is not _ReadWait.IN_VAIN and not self._options.must_end_with_reads:
-            yield from self._read_finally(is_last=False)
+        caught_up = True  # No lag has been seen yet.
+        if read_wait is not _ReadWait.IN_VAIN and not self._options.must_end_with_reads:
+            caught_up = yield from self._let_nodes_converge()
+            yield from self._read_finally(read_wait, is_last=False)
 
-        # Those reads have first waited for the nodes to catch up.  A node may need a write to
-        # notice that it lags.  But many writes could also free a node that would never have caught
-        # up, and so hide that bug.  So it gets only a few: one success for each kind of call.
-        if self._is_lagging:
+        # A node may need a write to notice that it lags.  But many writes could also free a node
+        # that would never have caught up, and so hide that bug.  So it gets only a few: one success
+        # for each kind of call.
+        if not caught_up:
             yield from self._test_recovery(only_kinds=True)
-            yield from self._await_catch_up(Phase.CATCHING_UP, CATCH_UP_AFTER_WRITES_NS)
-        # This is no ``else``: the wait just above may have seen the nodes catch up.
-        if not self._is_lagging:
+            caught_up = yield from self._await_catch_up(CATCH_UP_AFTER_WRITES_NS)
+
+        if caught_up:
             yield from self._test_recovery(only_kinds=False)
 
         if self._needs_final_reads():
-            yield from self._read_finally(is_last=True)
+            caught_up = yield from self._let_nodes_converge()
+            yield from self._read_finally(read_wait, is_last=True)
         assert self._final_reads is not None
         if (uncertainty := self._final_reads.uncertainty) is not None:
             self._state.note(uncertainty.text, uncertainty.topic)
         self.limit.report_unproven_failure()
 
-        yield from self._check_lag()
+        # Nodes that have lagged for the whole time of the recovery do not get that time again.
+        yield from self._check_lag(self._options.recovery_max if caught_up else 0)
         self._state.enter(Phase.CLOSING)
 
     def _await_connectivity(self) -> Waiting:
@@ -192,18 +193,20 @@ class Ending:
                 self._outbox.add(ProbeConnectivity())
             yield
 
-    def _await_reads(self) -> Waiting:
+    def _await_reads(self) -> Generator[None, None, _ReadWait]:
         """Repeat the first of the final reads until it is served, or half the time is up."""
         state, caller, recovery = self._state, self._caller, self._recovery
         first, _ = caller.peek(caller.new_final_generator(), self._processes.free)
         if not isinstance(first, Invoke):
-            return
+            return _ReadWait.UNDECIDED
+        # If the final calls are a user's check, that fails when it is made too early.
         if self._options.has_final_check:
-            return  # The final calls are a user's check, which fails if it is made too early.
+            return _ReadWait.UNDECIDED
         # Some workloads give the nodes a *quiet period* without calls, in which they must converge.
         has_latest_read_failed = recovery.lacks_service.get("reads", False)
         if self._options.final_pause and not has_latest_read_failed:
-            return  # A read could repair what the quiet period is to bring out.
+            # A read could repair what the quiet period is to bring out.
+            return _ReadWait.UNDECIDED
 
         # Other keys take turns with it, since that one key may be all that is broken.
         kind = kind_of(first.call)
@@ -214,37 +217,39 @@ class Ending:
             if state.has_expired:
                 return False
             if calls.has_succeeded:
-                return recovery.have_reads_failed(
-                    calls.began, kind
-                )  # Another node may still start.
-            # One try is enough if no node has to serve such reads, as when a majority is dead.
-            return not calls.has_failed or recovery.expects(kind)
+                # One node serves, but another one that fails may still be starting.
+                return recovery.have_reads_failed(since=calls.began, kind=kind)
+            if calls.has_failed:
+                # One try is enough if no node has to serve such reads, as when a majority is dead.
+                return recovery.expects(kind)
+            return True  # No read has ended yet.
 
         yield from calls.make(Repeat(Calls([first.call, *others])), goes_on)
         self._recovery_calls = None
         if calls.has_succeeded:
-            self._read_wait = _ReadWait.SERVED
-        elif state.has_expired:
-            self._read_wait = _ReadWait.IN_VAIN
+            return _ReadWait.SERVED
+        return _ReadWait.IN_VAIN if state.has_expired else _ReadWait.UNDECIDED
 
-    def _read_finally(self, *, is_last: bool) -> Waiting:
+    def _let_nodes_converge(self) -> Generator[None, None, bool]:
+        """Wait for the quiet period, if any, and for the nodes; return whether they caught up."""
         state, pause_ns = self._state, self._options.final_pause
         if pause_ns:
             state.enter(Phase.QUIET)
             yield from state.sleep(pause_ns)
-        yield from self._await_catch_up(Phase.CATCHING_UP, self.limit.deadline - state.now)
+        return (yield from self._await_catch_up(self.limit.deadline - state.now))
 
-        state.enter(Phase.FINAL)
+    def _read_finally(self, read_wait: _ReadWait, *, is_last: bool) -> Waiting:
+        self._state.enter(Phase.FINAL)
         self._final_reads = FinalReads(
             self._options,
-            state=state,
+            state=self._state,
             processes=self._processes,
             caller=self._caller,
             read_back=self._read_back,
             recovery=self._recovery,
             limit=self.limit,
             is_last=is_last,
-            has_served_read=self._read_wait is _ReadWait.SERVED,
+            has_served_read=read_wait is _ReadWait.SERVED,
         )
         yield from self._final_reads.read()
 
@@ -258,13 +263,17 @@ class Ending:
         limit.begin_writes()
         calls = self._begin_recovery_calls(Phase.RECOVERING, limit.deadline)
 
-        def check_and_go_on() -> bool:
-            """Journal a violation if one is proven by now; return whether to make more calls."""
+        def is_undecided() -> bool:
+            return not limit.is_missed and state.now < limit.last_chance
+
+        def watch_limit() -> None:
             limit.report_violation()
-            if limit.is_missed or state.now >= limit.last_chance:
-                return False
-            if state.has_expired:
+            if is_undecided() and state.has_expired:
                 state.waits_until = limit.last_chance
+
+        def goes_on() -> bool:
+            if not is_undecided():
+                return False
             if not only_kinds and recovery.awaits_rates(state.now, limit.deadline):
                 return True
             return recovery.awaits_calls(
@@ -274,10 +283,9 @@ class Ending:
                 only_kinds=only_kinds,
             )
 
-        yield from calls.make(self._workload, check_and_go_on)
+        # Keep only the rest of the workload, because no value may be written a second time.
+        self._workload = yield from calls.make(self._workload, goes_on, before_step=watch_limit)
         self._recovery_calls = None
-        # The caller holds the rest of the workload now.  No value may be written a second time.
-        self._workload = self._caller.generator
 
     def _needs_final_reads(self) -> bool:
         if self._final_reads is None:
@@ -285,22 +293,32 @@ class Ending:
         # The reads that failed may be served by now.  If not, they have yet to prove a violation.
         return self._final_reads.has_failed_reads and not self.limit.is_missed
 
-    def _check_lag(self) -> Waiting:
-        # Nodes that have lagged for the whole time of the recovery do not get that time again.
-        duration_ns = 0 if self._is_lagging else self._options.recovery_max
-        yield from self._await_catch_up(Phase.CHECKING_LAG, duration_ns)
-        if self._awaits_lag_result:
+    def _await_catch_up(self, duration_ns: int) -> Generator[None, None, bool]:
+        """Return whether the nodes are known to have caught up within ``duration_ns``."""
+        result = yield from self._await_lag_result(Phase.CATCHING_UP, duration_ns)
+        return result is True
+
+    def _check_lag(self, duration_ns: int) -> Waiting:
+        """Wait for the nodes a last time; in this phase, ``record_lag`` journals the result."""
+        result = yield from self._await_lag_result(Phase.CHECKING_LAG, duration_ns)
+        if result is None:
             self._state.note("the check whether the nodes agree did not finish in time")
 
-    def _await_catch_up(self, phase: Phase, duration_ns: int) -> Waiting:
+    def _await_lag_result(
+        self, phase: Phase, duration_ns: int
+    ) -> Generator[None, None, bool | None]:
+        """Return whether the nodes have caught up; ``None`` if no result comes in time."""
         state = self._state
         until = Nanos(state.now + max(0, duration_ns))
         state.enter(phase, Nanos(until + CATCH_UP_MARGIN))
-        self._is_lagging = True  # It stays so unless the result comes in time.
-        self._awaits_lag_result = True
+        self._lag_result = None
         self._outbox.add(AwaitCatchUp(until))
-        while self._awaits_lag_result and not state.has_expired:
+        while not (self._has_lag_result() or state.has_expired):
             yield
+        return self._lag_result
+
+    def _has_lag_result(self) -> bool:
+        return self._lag_result is not None
 
     def _begin_recovery_calls(self, phase: Phase, deadline: Nanos) -> RecoveryCalls:
         self._state.enter(phase, deadline)

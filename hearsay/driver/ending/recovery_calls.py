@@ -7,7 +7,7 @@ up: from then on, a call that fails counts against the system.
 
 from __future__ import annotations
 
-from collections import Counter
+from collections import Counter, abc
 from collections.abc import Callable
 from typing import Final
 
@@ -16,7 +16,7 @@ from hearsay.driver.caller import Caller
 from hearsay.driver.ending.recovery import RecoveryTracker
 from hearsay.driver.ending.recovery_limit import RecoveryLimit
 from hearsay.driver.process_pool import ProcessPool
-from hearsay.driver.run_state import RETRY_INTERVAL, RunState, Waiting
+from hearsay.driver.run_state import RETRY_INTERVAL, RunState
 from hearsay.histories.calls.call import Call, Code, Ok, Outcome
 from hearsay.histories.op import FOREVER, ProcessId
 from hearsay.workloads.generators.base import Decision, Exhausted, Generator, Invoke
@@ -99,12 +99,22 @@ class RecoveryCalls:
     def _is_overdue(self) -> bool:
         return self._state.now >= self._overdue_from
 
-    def make(self, generator: Generator, goes_on: Callable[[], bool]) -> Waiting:
-        """Make calls of ``generator`` while ``goes_on()``, and wait for the last of them."""
+    def make(
+        self,
+        generator: Generator,
+        goes_on: Callable[[], bool],
+        *,
+        before_step: Callable[[], None] = lambda: None,
+    ) -> abc.Generator[None, None, Generator]:
+        """Make calls of ``generator`` while ``goes_on()``, and wait for the last of them.
+
+        Return what is left of ``generator``.
+        """
         state, processes = self._state, self._processes
         self._caller.switch_to(generator)
         while True:
             state.retry_at = Nanos(state.now + RETRY_INTERVAL)
+            before_step()
             if goes_on():
                 self._invoke_due()
                 is_done = self._caller.is_exhausted
@@ -115,7 +125,7 @@ class RecoveryCalls:
                 is_done = True
 
             if is_done and not processes.in_flight:
-                return
+                return self._caller.generator
             yield
 
     def record_call(self, process: ProcessId, outcome: Outcome) -> None:
