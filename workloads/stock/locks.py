@@ -99,9 +99,10 @@ class LockCalls:
     releases: tuple[PendingRelease, ...] = ()
     acquisition_count: int = 0
     """It numbers the new locks, and spaces the challenges."""
-    workers: int = 1
     has_just_acquired: bool = False
     """Challenges wait for a successful acquisition: a system that is down refuses any lock."""
+    # ``next`` copies these two from its context, because ``update`` gets none.
+    workers: int = 1
     has_fault: bool = False
 
     def next(self, context: Context) -> tuple[Decision, Generator]:

@@ -12,8 +12,8 @@ have taken an element, so it can hide the loss of one element.
 from __future__ import annotations
 
 import random
-from collections.abc import Sequence
-from dataclasses import dataclass, replace
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass, field, replace
 from typing import Any, Final
 
 from hearsay.base.units import MS, Nanos
@@ -70,7 +70,8 @@ class Drain:
 
     Attributes:
         unknown: The dequeues of unknown outcome so far.
-        empty: The empty answers since the last element.
+        empty_times: For each queue, the times of its empty answers.  All counts start over when
+            any queue yields an element or is done.
         is_repeated: False in the first drain, where one empty answer ends a queue.  If the drain
             is repeated because elements are missing, an empty answer may be chance.  A queue then
             ends only after many in a row, or after 200 ms of them (``may_be_chance``).
@@ -79,7 +80,8 @@ class Drain:
     keys: tuple[str, ...]
     due: Nanos = Nanos(0)  # noqa: RUF009  The default is an immutable int.
     unknown: tuple[Completion, ...] = ()
-    empty: tuple[Completion, ...] = ()
+    empty_times: Mapping[str, tuple[Nanos, ...]] = field(default_factory=dict)
+    # ``next`` copies these two from its context, because ``update`` gets none.
     is_repeated: bool = False
     workers: int = 1
 
@@ -99,15 +101,15 @@ class Drain:
 
     def update(self, completion: Completion) -> Generator:
         key, outcome = completion.call.key, completion.outcome
+        if isinstance(outcome, Ok) and outcome.values:
+            return replace(self, empty_times={})
+
         others = tuple(other for other in self.keys if other != key)
-        if isinstance(outcome, Ok):
-            if outcome.values:
-                return replace(self, empty=())
-            empty = (*self.empty, completion)
-            times = tuple(answer.time for answer in empty if answer.call.key == key)
+        if isinstance(outcome, Ok):  # The queue was empty.
+            times = (*self.empty_times.get(key, ()), completion.time)
             if self.is_repeated and may_be_chance(times, self.workers):
-                return replace(self, empty=empty)
-            return replace(self, keys=others, empty=())  # This queue is done.
+                return replace(self, empty_times={**self.empty_times, key: times})
+            return replace(self, keys=others, empty_times={})  # This queue is done.
 
         unknown = (*self.unknown, completion) if type(outcome) is Indeterminate else self.unknown
         # The queue goes to the back, unless another worker has found it empty meanwhile.
@@ -130,6 +132,9 @@ class QueueCalls:
     A dequeue of unknown outcome can hide the loss of one element.  So a worker dequeues only
     while it is ``connected``: its last call was answered after the latest fault began.
     While fewer than ``backlog`` elements are ``waiting``, every second call is an enqueue anyway.
+
+    Of the calls of ``inner``, only the kind and the key are used.  Each element is the number of
+    its call among all ``calls``, so that the added ones are unique, too.
     """
 
     inner: Generator
@@ -137,6 +142,7 @@ class QueueCalls:
     waiting: int = 0
     calls: int = 0
     connected: frozenset[int] = frozenset()
+    # ``next`` copies these two from its context: to notice a new fault, and for ``update``.
     fault_steps: int = 0
     workers: int = 1
 
@@ -145,13 +151,14 @@ class QueueCalls:
         if not isinstance(decision, Invoke):
             return decision, self
 
-        calls, workers, fault_steps = self.calls + 1, context.concurrency, context.fault_steps
+        calls = self.calls + 1
         # A new fault may have cut off any worker.
-        connected = self.connected if fault_steps == self.fault_steps else frozenset()
-        is_filling = self.waiting < self.backlog and calls % 2 == 1
-        may_dequeue = decision.process % workers in connected and not is_filling
-        if type(decision.call) is Enqueue or not may_dequeue:
-            # All elements are numbered here, so that the added ones are unique, too.
+        has_new_fault = context.fault_steps != self.fault_steps
+        connected = frozenset() if has_new_fault else self.connected
+
+        is_connected = decision.process % context.concurrency in connected
+        must_fill = self.waiting < self.backlog and calls % 2 == 1
+        if type(decision.call) is Enqueue or must_fill or not is_connected:
             decision = Invoke(decision.process, Enqueue(decision.call.key, calls))
         return decision, QueueCalls(
             inner=inner,
@@ -159,8 +166,8 @@ class QueueCalls:
             waiting=self.waiting,
             calls=calls,
             connected=connected,
-            fault_steps=fault_steps,
-            workers=workers,
+            fault_steps=context.fault_steps,
+            workers=context.concurrency,
         )
 
     def update(self, completion: Completion) -> Generator:
@@ -198,7 +205,7 @@ class QueueWorkload(KeyedWorkload):
     )
 
     def call(self, key: KeyState, process: ProcessId, number: int) -> Call:
-        """Return a dequeue, or an enqueue of a new element."""
+        """Return a dequeue, or an enqueue, whose element ``QueueCalls`` will replace."""
         del process
         if number % 100 < self.dequeues_percent:
             return Dequeue(key.name)
