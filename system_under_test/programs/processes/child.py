@@ -9,7 +9,7 @@ import signal
 import sys
 from collections.abc import Callable, Coroutine, Sequence
 from contextlib import suppress
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any, Final
 
@@ -83,6 +83,33 @@ def module_command(module: str) -> tuple[str, ...]:
     return sys.executable, "-P", "-c", program
 
 
+@dataclass(slots=True)
+class _Incarnation:
+    """One lifetime of a ``ChildProcess``, from its start to its exit."""
+
+    process: asyncio.subprocess.Process
+    signal_pid: int
+    """The process that gets our signals: the one that we started, or its named child."""
+    has_reported: asyncio.Event = field(default_factory=asyncio.Event)
+    """Set at the first line of the process.  Before that it must get no SIGSTOP: it has not yet
+    asked to die with us, and would stay frozen for ever if we died."""
+    is_ready: bool = False
+    expects_exit: bool = False
+    kill_reason: str = ""
+    stopped: tuple[tree.TreeProcess, ...] = ()
+    """The paused processes: this one and its descendants."""
+    was_paused_during_wait: bool = False
+    """True if the process was paused during the present wait for its next line."""
+
+    @property
+    def is_running(self) -> bool:
+        return self.process.returncode is None
+
+    @property
+    def has_named_child(self) -> bool:
+        return self.signal_pid != self.process.pid
+
+
 class ChildProcess:
     """A process that runs ``python -m module arguments --parent PID``, where PID is this process.
 
@@ -122,28 +149,18 @@ class ChildProcess:
         self._on_start = on_start
         self._wait_until_ready = wait_until_ready
         self.start_timeout_s = START_TIMEOUT_S
-        self._process: asyncio.subprocess.Process | None = None
-        self._signal_pid = 0
-        """The process that gets our signals: the one that we started, or its named child."""
-        self._has_reported = asyncio.Event()
-        """Set at the first line of the process.  Before that it must get no SIGSTOP: it has not yet
-        asked to die with us, and would stay frozen for ever if we died."""
+        self._latest: _Incarnation | None = None
+        """The incarnation that was started last; it may have ended."""
         self._exit_watcher: asyncio.Task[None] | None = None
-        self._is_ready = False
-        self._expects_exit = False
-        self._kill_reason = ""
-        self._was_paused_during_wait = False
-        """True if the process was paused during the present wait for its next line."""
-        self._stopped: tuple[tree.TreeProcess, ...] = ()
-        """The paused processes: this one and its descendants."""
 
     @property
     def paused(self) -> bool:
-        return bool(self._stopped)
+        latest = self._latest
+        return latest is not None and latest.is_running and bool(latest.stopped)
 
     @property
     def running(self) -> bool:
-        return self._process is not None and self._process.returncode is None
+        return self._latest is not None and self._latest.is_running
 
     @property
     def pid(self) -> int:
@@ -152,9 +169,7 @@ class ChildProcess:
         Raises:
             ProcessFailed: The child is not running.
         """
-        if not self.running:
-            raise ProcessFailed(f"{self.name} is not running")
-        return self._signal_pid
+        return self._require_running().signal_pid
 
     async def start(self, *extra_arguments: str, pass_fds: Sequence[int] = ()) -> dict[str, Any]:
         """Start the process; wait for the JSON line that says it is ready, and return its fields.
@@ -183,42 +198,39 @@ class ChildProcess:
                 env={"GRPC_VERBOSITY": "ERROR", **os.environ},
             )
 
-        self._process, self._signal_pid = process, process.pid
-        self._has_reported.clear()
-        self._kill_reason = ""
-        self._stopped = ()
-        self._is_ready = self._expects_exit = False
-        self._exit_watcher = spawn(self._watch_exit(process))
+        self._latest = incarnation = _Incarnation(process, signal_pid=process.pid)
+        self._exit_watcher = spawn(self._watch_exit(incarnation))
 
         try:
             self._on_start()
-            while "ready" not in (message := await self._next_line(process)):
-                self._signal_pid = message["pid"]
+            message = await self._await_ready(incarnation)
         except BaseException:  # Also if cancelled.
             await self.kill()
             raise
-        if not self.running:
-            raise self._error(self._kill_reason or "exited right after it became ready")
-        self._is_ready = True
+        if not incarnation.is_running:
+            raise self._error(incarnation.kill_reason or "exited right after it became ready")
+        incarnation.is_ready = True
         return message
 
     async def forward_output(self, on_line: Callable[[str], None]) -> None:
         """Pass each line that the ready process prints on stdout to ``on_line``, until it ends."""
-        assert self._process is not None
-        assert self._process.stdout is not None
-        async for line in self._process.stdout:
+        assert self._latest is not None
+        assert self._latest.process.stdout is not None
+        async for line in self._latest.process.stdout:
             on_line(line.decode(errors="replace").rstrip())
 
     def expect_exit(self) -> None:
         """Expect the process to end by itself, so that its end is not reported as a death."""
-        self._expects_exit = True
+        if self._latest is not None:
+            self._latest.expects_exit = True
 
     def reject(self, reason: str) -> None:
         """Kill the process as if it had crashed; ``reason`` says why, after its name.
 
         For example, a Maelstrom node does not answer ``init`` in time.
         """
-        self._kill_reason = reason
+        if self._latest is not None:
+            self._latest.kill_reason = reason
         if self.running:
             with suppress(ProcessLookupError):
                 os.kill(self.pid, signal.SIGKILL)
@@ -242,12 +254,15 @@ class ChildProcess:
         Raises:
             ProcessControlError: One of them survives.
         """
-        self._expects_exit = True
-        if self.running and self._has_reported.is_set():
-            tree.stop_root(self._signal_pid)
-            await asyncio.to_thread(tree.kill, self._signal_pid)
-        elif self.running:  # It must get no SIGSTOP yet; see ``_has_reported``.
-            await asyncio.to_thread(tree.kill_all, tree.list_tree(self._signal_pid))
+        self.expect_exit()
+        if self.running:
+            incarnation = self._require_running()
+            pid = incarnation.signal_pid
+            if incarnation.has_reported.is_set():
+                tree.stop_root(pid)
+                await asyncio.to_thread(tree.kill, pid)
+            else:  # It must get no SIGSTOP yet.
+                await asyncio.to_thread(tree.kill_all, tree.list_tree(pid))
         await self.wait()
 
     async def terminate(self, timeout_s: float = STOP_TIMEOUT_S) -> int | None:
@@ -256,19 +271,21 @@ class ChildProcess:
         Return ``None`` if it was not running. The process may be paused. Children that it leaves
         behind are killed.
         """
-        if self._process is None or not self.running:
+        if not self.running:
             return None
-        processes = await asyncio.to_thread(tree.list_tree, self._signal_pid)
-        self._expects_exit = True
+        incarnation = self._require_running()
+        processes = await asyncio.to_thread(tree.list_tree, incarnation.signal_pid)
+        incarnation.expects_exit = True
         tree.send_signal(tree.behind_wrappers(processes), signal.SIGTERM)
         tree.send_signal(processes, signal.SIGCONT)
+        incarnation.stopped = ()
         try:
             async with asyncio.timeout(timeout_s):
                 await self.wait()
         except TimeoutError:
             await self.kill()
         await asyncio.to_thread(tree.kill_all, processes)
-        return self._process.returncode
+        return incarnation.process.returncode
 
     async def pause(self) -> None:
         """Stop the process and its descendants (SIGSTOP); return when none of them runs.
@@ -276,17 +293,17 @@ class ChildProcess:
         Raises:
             ProcessFailed: The process is not running, or it or a descendant does not stop.
         """
-        if self.running:
-            await wait_first(self._has_reported.wait(), self.wait())
-        pid = self.pid
-        self._was_paused_during_wait = True
+        await wait_first(self._require_running().has_reported.wait(), self.wait())
+        incarnation = self._require_running()  # It may have ended instead of reporting.
+        pid = incarnation.signal_pid
+        incarnation.was_paused_during_wait = True
         try:
             tree.stop_root(pid)
-            self._stopped = await asyncio.to_thread(tree.stop, pid)
+            incarnation.stopped = await asyncio.to_thread(tree.stop, pid)
         except BaseException:  # Also if cancelled: no process may stay stopped.
             tree.send_signal(tree.list_tree(pid), signal.SIGCONT)
             raise
-        if not self._stopped:
+        if not incarnation.stopped:
             raise ProcessFailed(f"{self.name} ended instead of pausing")
 
     def resume(self) -> None:
@@ -295,52 +312,66 @@ class ChildProcess:
         Raises:
             ProcessFailed: The child is not running.
         """
-        _ = self.pid  # This raises if the child is not running.
-        stopped = self._stopped
-        self._stopped = ()
+        incarnation = self._require_running()
+        stopped = incarnation.stopped
+        incarnation.stopped = ()
         tree.send_signal(stopped, signal.SIGCONT)
 
-    async def _next_line(self, process: asyncio.subprocess.Process) -> dict[str, Any]:
-        """Return the next JSON line of the process; raise ``ProcessFailed`` if none comes."""
-        line = await self._read_line_in_time(process)
-        if not line:  # The process has closed its stdout.
-            status = await process.wait()
-            if self._kill_reason:
-                raise self._error(self._kill_reason)
-            raise self._error(describe_exit(status), _code_or_signal(status))
-        message: dict[str, Any] = msgspec.json.decode(line, type=dict[str, Any])
-        self._has_reported.set()
-        return message
+    def _require_running(self) -> _Incarnation:
+        if self._latest is None or not self._latest.is_running:
+            raise ProcessFailed(f"{self.name} is not running")
+        return self._latest
 
-    async def _read_line_in_time(self, process: asyncio.subprocess.Process) -> bytes:
+    async def _await_ready(self, incarnation: _Incarnation) -> dict[str, Any]:
+        """Read JSON lines until the process is ready, and return the fields of the last one."""
+        while True:
+            line = await self._read_line_in_time(incarnation)
+            if line is None:  # The named child is ready without saying so.
+                return {"ready": True}
+            if line == b"":  # The process has closed its stdout.
+                raise await self._await_early_exit(incarnation)
+
+            message: dict[str, Any] = msgspec.json.decode(line, type=dict[str, Any])
+            incarnation.has_reported.set()
+            if "ready" in message:
+                return message
+            incarnation.signal_pid = message["pid"]
+
+    async def _await_early_exit(self, incarnation: _Incarnation) -> ProcessFailed:
+        status = await incarnation.process.wait()
+        if incarnation.kill_reason:
+            return self._error(incarnation.kill_reason)
+        return self._error(describe_exit(status), _code_or_signal(status))
+
+    async def _read_line_in_time(self, incarnation: _Incarnation) -> bytes | None:
         """Raise ``NotReady`` at the time limit; but after a pause, the whole time begins again."""
         while True:
-            self._was_paused_during_wait = self.paused
+            incarnation.was_paused_during_wait = self.paused
             try:
                 async with asyncio.timeout(self.start_timeout_s):
-                    return await self._read_line(process)
+                    return await self._read_line(incarnation)
             except TimeoutError as error:
-                if not self._was_paused_during_wait:
+                if not incarnation.was_paused_during_wait:
                     problem = f"{self.name} was not ready within {self.start_timeout_s:g} s"
                     failure = NotReady(problem, self.last_log_lines())
-                    failure.ports = frozenset(listening_ports(process.pid))
+                    failure.ports = frozenset(listening_ports(incarnation.process.pid))
                     raise failure from error
 
-    async def _read_line(self, process: asyncio.subprocess.Process) -> bytes:
-        assert process.stdout is not None
-        has_named_child = self._signal_pid != process.pid
-        if self._wait_until_ready is None or not has_named_child:
-            return await process.stdout.readline()
-        line = await wait_first(process.stdout.readline(), self._wait_until_ready())
-        # If ``_wait_until_ready`` has returned first, make up the line that says so.
-        return line if isinstance(line, bytes) else b'{"ready": true}'
+    async def _read_line(self, incarnation: _Incarnation) -> bytes | None:
+        """Return the next line of stdout; ``None`` if ``wait_until_ready`` returns before that."""
+        stdout = incarnation.process.stdout
+        assert stdout is not None
+        if self._wait_until_ready is None or not incarnation.has_named_child:
+            return await stdout.readline()
+        first_result = await wait_first(stdout.readline(), self._wait_until_ready())
+        return first_result if isinstance(first_result, bytes) else None
 
-    async def _watch_exit(self, process: asyncio.subprocess.Process) -> None:
-        status = await process.wait()
+    async def _watch_exit(self, incarnation: _Incarnation) -> None:
+        status = await incarnation.process.wait()
         # If it was not ready yet, ``start`` raises an error instead.
-        if self._is_ready and not self._expects_exit:
+        if incarnation.is_ready and not incarnation.expects_exit:
             self._on_death(
-                UnexpectedExit(self.name, status, self.last_log_lines(), self._kill_reason)
+                UnexpectedExit(self.name, status, self.last_log_lines(), incarnation.kill_reason)
             )
 
     def _error(self, problem: str, exit_status: int | str | None = None) -> ProcessFailed:

@@ -45,6 +45,7 @@ async def test_a_child_is_not_paused_before_it_can_notice_our_end(
         await starting
     finally:
         await child.kill()
+    assert not child.paused
 
 
 @pytest.mark.parametrize("is_ours", [True, False])
