@@ -60,22 +60,33 @@ def recovery_windows(history: History, faults: Iterable[FaultWindow]) -> list[tu
     next_starts_ns = [*(began_ns for began_ns, _ in spans[1:]), FOREVER]
     for (began_ns, ended_ns), until_ns in zip(spans, next_starts_ns, strict=True):
         ops = [op for op in history.ops if previous_recovery_ns <= op.invoked < until_ns]
-        # An election that began under the fault may end after it.  A much later one has another
-        # cause, so its losses are not those of the fault.
-        takeover_deadline_ns = ended_ns + max(ended_ns - began_ns, SETTLING_MIN_NS)
-        last_answers_ns = _last_answers_ns(ops, takeover_deadline_ns)
-        rivals = {node: last for node, last in last_answers_ns.items() if last > ended_ns}
-
-        recovered_ns = ended_ns
-        if len(rivals) > 1:
-            # If n0 last answers at 9 s and n1 at 20 s, then n1 serves alone from 9 s on.
-            alone_ns = sorted(rivals.values())[-2]
-            reunited_ns = _reunited_ns(rivals, ops, write_of_value, since_ns=ended_ns)
-            # The final reads are made after the system has settled, so they always count.
-            recovered_ns = max(ended_ns, min(alone_ns, reunited_ns, history.last_reads_from))
+        recovered_ns = _recovered_ns(ops, write_of_value, began_ns=began_ns, ended_ns=ended_ns)
+        # The final reads are made after the system has settled, so they always count.
+        recovered_ns = max(ended_ns, min(recovered_ns, history.last_reads_from))
         windows.append((began_ns, recovered_ns))
         previous_recovery_ns = recovered_ns
     return windows
+
+
+def _recovered_ns(
+    ops: Sequence[Op],
+    write_of_value: Mapping[tuple[str, Hashable], Op],
+    *,
+    began_ns: int,
+    ended_ns: int,
+) -> int:
+    """Return when, after one series of faults, one writer served alone or all were reunited."""
+    # An election that began under the fault may end after it.  A much later one has another cause,
+    # so its losses are not those of the fault.
+    takeover_deadline_ns = ended_ns + max(ended_ns - began_ns, SETTLING_MIN_NS)
+    last_answers_ns = _last_answers_ns(ops, takeover_deadline_ns)
+    rivals = {node: last for node, last in last_answers_ns.items() if last > ended_ns}
+    if len(rivals) <= 1:
+        return ended_ns
+
+    # If n0 last answers at 9 s and n1 at 20 s, then n1 serves alone from 9 s on.
+    alone_ns = sorted(rivals.values())[-2]
+    return min(alone_ns, _reunited_ns(rivals, ops, write_of_value, since_ns=ended_ns))
 
 
 def _merged(faults: Iterable[FaultWindow]) -> list[tuple[int, int]]:

@@ -64,10 +64,15 @@ def adapted(task: Task, choices: Sequence[Choices], impact: Impact) -> Task | No
         return task
 
     own = choices[task.choices_index]
-    # A conflict is two (option, value) pairs, such as a number of nodes and a kind of fault.
-    conflicting = {kind for first, (_, kind) in own.conflicts if first in task.sampled.items()}
+    ruled_out = _ruled_out_values(task, own)
     kinds = [kind for kind in task.faults if kind not in useless]
     for substitute in _SUBSTITUTES:
-        if substitute in own.kinds and substitute not in {*kinds, *conflicting}:
+        if substitute in own.kinds and substitute not in {*kinds, *ruled_out}:
             kinds.append(substitute)
     return task.with_faults(kinds) if kinds else None
+
+
+def _ruled_out_values(task: Task, choices: Choices) -> set[str]:
+    """Return the values that cannot go with those of ``task``: "kill", say, with too few nodes."""
+    chosen = task.sampled.items()
+    return {value for cause, (_option, value) in choices.conflicts if cause in chosen}

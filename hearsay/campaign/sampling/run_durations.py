@@ -9,7 +9,7 @@ from __future__ import annotations
 import math
 from collections.abc import Sequence
 from statistics import median_high
-from typing import Final
+from typing import Final, NamedTuple
 
 from hearsay.campaign.sampling.values import LONG_TIMEOUT_MS
 from hearsay.campaign.task import LIVE_OVERHEAD_S, Task
@@ -29,6 +29,15 @@ _FAST_MIN_S: Final = 2
 """However fast a system is, its ``--failover-time`` is at least this long."""
 
 
+class _Failovers(NamedTuple):
+    """What the attempts so far show about the ways in which a run can lose its leader."""
+
+    slowest_s: float | None
+    """The usual time of a failover in the slowest way; ``None`` if there has been no failover."""
+    are_all_measured: bool
+    """Whether each way has led to a failover, or to none within the whole limit."""
+
+
 def durations_for(
     task: Task, attempts: Sequence[FailoverAttempt], *, seconds_left: float, may_lengthen: bool
 ) -> dict[str, float]:
@@ -36,45 +45,45 @@ def durations_for(
     modes = _failure_modes(task)
     if not modes:
         return {}
-
-    options, limit_s = task.options, stall_max_s(task.system())
-    measured_s = [
-        _failover_s(
-            [attempt for attempt in attempts if failure_mode(attempt.kind) == mode], limit_s
-        )
-        for mode in modes
-    ]
-    is_known = None not in measured_s
-    slowest_s = max(seconds or 0 for seconds in measured_s)
+    limit_s = stall_max_s(task.system())
+    failovers = _measure(attempts, modes, limit_s)
     available_s = seconds_left - LIVE_OVERHEAD_S
     durations: dict[str, float] = {}
 
-    # If a pair of primary and standby loses a node, no majority is left, so the fault waits only
-    # --failover-time for the takeover.  A slow standby needs a longer one.
-    # Until each way of losing the leader has been measured, the standby gets the whole limit.
-    standby_s = 2 * slowest_s
-    if not is_known:
-        standby_s = max(standby_s, limit_s)
-    standby_s = min(standby_s, available_s)
-
-    fast_s = max(_FAST_MIN_S, math.ceil(_FAST_FAILOVERS * slowest_s))
-    # ``slowest_s`` is 0 if the system has never failed over, which does not make it fast.
-    is_fast = is_known and slowest_s > 0 and fast_s < _DEFAULT_FAILOVER_TIME_S
-
-    if not options.failover_time_s:  # Otherwise the user has chosen it.
+    if not task.options.failover_time_s:  # Otherwise the user has chosen it.
+        standby_s = min(_standby_s(failovers, limit_s), available_s)
         if _has_pair(task) and standby_s > _DEFAULT_FAILOVER_TIME_S:
             durations["failover_time_s"] = float(math.ceil(standby_s))
-        elif is_fast and _may_speed_up(task):
+        elif (fast_s := _fast_s(failovers)) is not None and _may_speed_up(task):
             durations["failover_time_s"] = float(fast_s)
 
-    wanted_s = FAILOVERS_PER_RUN * slowest_s
-    if may_lengthen and wanted_s > options.time_s:
-        # A run without room for one failover is of no use.  So it gets that room even if too little
-        # time is left, and the coordinator then skips it.
-        affordable_s = min(wanted_s, available_s / 2)
-        time_s = max(affordable_s, slowest_s, options.time_s)
-        durations["time_s"] = float(math.ceil(time_s))
+    if may_lengthen and failovers.slowest_s is not None:
+        wanted_s = FAILOVERS_PER_RUN * failovers.slowest_s
+        if wanted_s > task.options.time_s:
+            # A run without room for one failover is of no use.  So it gets that room even if too
+            # little time is left, and the coordinator then skips it.
+            affordable_s = min(wanted_s, available_s / 2)
+            time_s = max(affordable_s, failovers.slowest_s, task.options.time_s)
+            durations["time_s"] = float(math.ceil(time_s))
     return durations
+
+
+def _standby_s(failovers: _Failovers, limit_s: float) -> float:
+    """Return the ``--failover-time`` that the standby of a pair needs.
+
+    If a pair of primary and standby loses a node, no majority is left, so the fault waits only that
+    long for the takeover.  Until all is measured, the standby gets at least the whole limit.
+    """
+    needed_s = 2 * (failovers.slowest_s or 0)
+    return needed_s if failovers.are_all_measured else max(needed_s, limit_s)
+
+
+def _fast_s(failovers: _Failovers) -> int | None:
+    """Return a ``--failover-time`` below the default; ``None`` unless the system is that fast."""
+    if not failovers.are_all_measured or not failovers.slowest_s:
+        return None
+    fast_s = max(_FAST_MIN_S, math.ceil(_FAST_FAILOVERS * failovers.slowest_s))
+    return fast_s if fast_s < _DEFAULT_FAILOVER_TIME_S else None
 
 
 def _failure_modes(task: Task) -> set[Effect]:
@@ -89,13 +98,16 @@ def _failure_modes(task: Task) -> set[Effect]:
     return set(filter(None, modes))
 
 
-def _failover_s(attempts: Sequence[FailoverAttempt], limit_s: float) -> float | None:
-    """Return the usual time of a failover; 0 if waiting for one is useless, ``None`` if unknown."""
-    if times_s := [attempt.duration_ns / 1e9 for attempt in attempts if attempt.has_failed_over]:
-        return median_high(times_s)
-    if any(attempt.duration_ns / 1e9 >= limit_s for attempt in attempts):
-        return 0
-    return None
+def _measure(attempts: Sequence[FailoverAttempt], modes: set[Effect], limit_s: float) -> _Failovers:
+    usual_times_s = []
+    are_all_measured = True
+    for mode in modes:
+        own = [attempt for attempt in attempts if failure_mode(attempt.kind) == mode]
+        if times_s := [attempt.duration_ns / 1e9 for attempt in own if attempt.has_failed_over]:
+            usual_times_s.append(median_high(times_s))
+        elif all(attempt.duration_ns / 1e9 < limit_s for attempt in own):
+            are_all_measured = False  # A longer wait might yet see a failover.
+    return _Failovers(max(usual_times_s, default=None), are_all_measured)
 
 
 def _has_pair(task: Task) -> bool:
