@@ -207,7 +207,7 @@ def _instance_options(owner: object, base: type) -> Iterator[tuple[str, Setting]
     for option in options_of(owner, base):
         if option.attribute not in values:
             continue
-        setting = option.default  # For an instance, that is its present value.
+        present = option.default  # ``options_of`` has put the value of ``owner`` there.
         with suppress(BadSetting):
-            if option.parse(setting) == values[option.attribute]:
-                yield option.name, setting
+            if option.parse(present) == values[option.attribute]:
+                yield option.name, present

@@ -17,9 +17,12 @@ from hearsay.system_under_test.interface.system import Settling, overrides
 from hearsay.system_under_test.nodes.nodes import POLL_INTERVAL_S, Nodes
 from hearsay.system_under_test.nodes.polling import Poller
 
-# These times are guesses.
+# These numbers are guesses.
 REBOOTSTRAP_AFTER_S: Final = 6.0
 """The seconds after which a healed cluster without a ready node is bootstrapped again."""
+
+REBOOTSTRAP_AFTER_SHARE: Final = 0.25
+"""A system that starts slowly gets this share of its time limit for a restart, if that is more."""
 
 DEGRADED_SETTLING_S: Final = 4.0
 """The seconds that the others get to agree if a node is dead for good: they may wait for it."""
@@ -84,9 +87,8 @@ class Settler:
         if is_any_ready:
             self._rebootstrap_timer = None
         elif self._rebootstrap_timer is None:
-            self._rebootstrap_timer = loop_deadline(
-                max(REBOOTSTRAP_AFTER_S, self._nodes.restart_timeout_min_s / 4)
-            )
+            slow_start_s = REBOOTSTRAP_AFTER_SHARE * self._nodes.restart_timeout_min_s
+            self._rebootstrap_timer = loop_deadline(max(REBOOTSTRAP_AFTER_S, slow_start_s))
         elif self._rebootstrap_timer():
             self._was_rebootstrapped = True
             await self._nodes.kill(*self._names)
