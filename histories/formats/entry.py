@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Iterable, Mapping
 from typing import Any, Final, TypeAlias
 
@@ -84,7 +85,14 @@ RESULT_FIELD: Final = "result"
 
 def is_err_maybe(error: str) -> bool:
     """Return whether this is MIT's "ErrMaybe": the outcome is unknown, but the call has ended."""
-    return "maybe" in error.lower()
+    # A time-out may say "maybe applied", and that call has not ended.
+    return "errmaybe" in error.lower() or error_name(error) == "maybe"
+
+
+def error_name(error: str) -> str:
+    """Return "nokey" for "ErrNoKey", "NO_KEY" or "get k7: no key": its last cause, bare."""
+    cause = re.split("[:=]", error.lower())[-1]
+    return re.sub("^err(or)?", "", re.sub("[^a-z]", "", cause))
 
 
 def calls_of(entries: Iterable[HistoryEntry]) -> list[tuple[HistoryEntry, HistoryEntry | None]]:

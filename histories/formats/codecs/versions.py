@@ -22,7 +22,7 @@ from hearsay.histories.formats.codecs.base import (
     to_scalar,
     to_text,
 )
-from hearsay.histories.formats.entry import Data, HistoryEntry, is_err_maybe
+from hearsay.histories.formats.entry import Data, HistoryEntry, error_name, is_err_maybe
 
 READ_WITHOUT_VERSION: Final = LeftOut("reads whose answer is not a value with its version")
 
@@ -87,6 +87,9 @@ class VersionedRegisterCodec(ObjectCodec):
 
 
 _FIELDS: Final = ("key", "value", "version", "err")
+_MISMATCHES: Final = frozenset(
+    {"version", "versionmismatch", "versionconflict", "wrongversion", "badversion"}
+)
 _PUTS: Final = frozenset({"put", "write"})
 _GETS: Final = frozenset({"get", "read"})
 
@@ -121,16 +124,25 @@ def _decode_put(
     if "nokey" in error and put.version:
         return DecodedOp(Read(put.key), Ok(None))
 
-    # A failure may mention the version in any words. An unknown outcome must say "ErrVersion",
-    # because the text of a time-out may have that word by chance.
-    says_mismatch = "errversion" in error if completion.type == "info" else "version" in error
-    if says_mismatch or "nokey" in error:  # In both cases, the put has not written.
+    if (
+        _says_mismatch(error, completion) or "nokey" in error
+    ):  # In both cases, the put has not written.
         return DecodedOp(put, Ok(False))
     if completion.type != "ok":
         return DecodedOp(put, outcome_without_answer(completion))
     if error.strip() not in ("", "ok"):
         raise CodecError(f"a put ends :ok, but with the error {error.strip()!r}", completion)
     return DecodedOp(put, Ok(output is not False))
+
+
+def _says_mismatch(error: str, completion: HistoryEntry) -> bool:
+    """Return whether the error of a put says that the key had another version.
+
+    The word alone proves nothing: "unsupported protocol version" says nothing about the key.
+    """
+    if "errversion" in error:
+        return True
+    return completion.type != "info" and error_name(error) in _MISMATCHES
 
 
 def _decode_get(get: Call, output: Data, completion: HistoryEntry) -> Decoded:

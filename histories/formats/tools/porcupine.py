@@ -24,7 +24,7 @@ from msgspec.structs import replace
 
 from hearsay.histories.formats.codecs.base import DELETES, READS, is_integer, is_same, to_text
 from hearsay.histories.formats.codecs.registers import PREVIOUS
-from hearsay.histories.formats.entry import Data, HistoryEntry, is_err_maybe
+from hearsay.histories.formats.entry import Data, HistoryEntry, error_name, is_err_maybe
 from hearsay.histories.formats.syntax.timestamps import parse_time
 from hearsay.histories.formats.tools.jepsen import MalformedRecord, assign_process_ids
 
@@ -383,7 +383,7 @@ def _completion(operation: Operation) -> tuple[str, Data, str]:
         return "info", operation.output, operation.error
 
     # Some errors are answers, because they tell something about the state.
-    name = _error_name(error)
+    name = error_name(error)
     if _NOT_FOUND_ERROR.fullmatch(name) and (f in READS or f in _DEQUEUES):
         return "ok", None, ""
     if _NOT_FOUND_ERROR.fullmatch(name) and (f in _LOOKUPS or f == "cas"):
@@ -393,12 +393,6 @@ def _completion(operation: Operation) -> tuple[str, Data, str]:
 
     kind = "fail" if _DEFINITE_ERROR.fullmatch(name) else "info"
     return kind, operation.output, operation.error
-
-
-def _error_name(error: str) -> str:
-    """Return "nokey" for "ErrNoKey", "NO_KEY" or "get k7: no key": its last cause, bare."""
-    cause = re.split("[:=]", error.lower())[-1]
-    return re.sub("^err(or)?", "", re.sub("[^a-z]", "", cause))
 
 
 def _writes_returning_old(operations: Sequence[Operation]) -> set[str]:
@@ -612,7 +606,7 @@ def _parse_description(text: str, line: int, renames: Mapping[str, str]) -> _Cal
 
 def _error_of_read(answer_text: str) -> str:
     """Return the answer of a described read if it is an error, and "" if it is a value."""
-    is_not_found = _NOT_FOUND_ERROR.fullmatch(_error_name(answer_text))
+    is_not_found = _NOT_FOUND_ERROR.fullmatch(error_name(answer_text))
     sounds_like_error = answer_text in _INDETERMINATE_ERRORS or is_not_found
     return answer_text if sounds_like_error and not _is_quoted(answer_text) else ""
 

@@ -240,6 +240,32 @@ def test_a_put_with_err_maybe_takes_effect_before_it_returns(
 
 
 @pytest.mark.parametrize(
+    ("kind", "error", "last_read", "word"),
+    [
+        ("info", '"ErrMaybe"', '["a" 1]', "invalid"),
+        ("info", ":maybe", '["a" 1]', "invalid"),
+        ("info", '"timeout, maybe applied"', '["a" 1]', "valid"),
+        ("fail", ":version-mismatch", "nil", "invalid"),
+        ("fail", '"unsupported protocol version"', "nil", "inconclusive"),  # It reveals nothing.
+    ],
+)
+def test_a_word_in_the_error_of_a_put_does_not_give_it_a_special_meaning(
+    tmp_path: Path, kind: str, error: str, last_read: str, word: str
+) -> None:
+    (path := tmp_path / "history.edn").write_text(
+        f"""
+        {{:process 0, :type :invoke, :f :put, :value ["a" 0]}}
+        {{:process 0, :type :{kind}, :f :put, :value ["a" 0], :error {error}}}
+        {{:process 1, :type :invoke, :f :get, :value nil}}
+        {{:process 1, :type :ok, :f :get, :value nil}}
+        {{:process 1, :type :invoke, :f :get, :value nil}}
+        {{:process 1, :type :ok, :f :get, :value {last_read}}}
+        """
+    )
+    assert check(path, model="versioned-kv").word == word
+
+
+@pytest.mark.parametrize(
     ("error", "word"),
     [
         ("ErrWrongLeader", "invalid"),
