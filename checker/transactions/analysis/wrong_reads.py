@@ -254,8 +254,9 @@ class _ReadFindings:
             seen = self._seen(micro_op)
             if key in shown or len(set(seen)) == len(seen):
                 continue
-            version = next(v for position, v in enumerate(seen) if v in seen[:position])
-            if inferred.writes.repeated[version]:
+            duplicates = (v for position, v in enumerate(seen) if v in seen[:position])
+            version = next((v for v in duplicates if not inferred.writes.repeated[v]), None)
+            if version is None:
                 continue
             shown.add(key)
 
