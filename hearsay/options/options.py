@@ -114,7 +114,9 @@ class RunOption:
             case tuple():
                 return ",".join(value) or "none"
             case float():
-                return f"{value:.15g}"  # A command that repeats a run must not round its options.
+                return repr(value).removesuffix(
+                    ".0"
+                )  # A command that repeats a run must not round.
             case _:
                 return str(value)
 

@@ -6,9 +6,10 @@ would end at once. A supervisor cannot change a call's arguments, and the deadli
 the program's own variable. So the supervisor does the waiting: it holds the call until the node's
 clock reaches the deadline, a signal arrives, or the futex word changes.
 
-Holding a call is slow, so it is left to the kernel whenever that gives the same result. A fault
-changes a clock only at the end of its current *lease* (see ``leased_time.py``), so each reading
-says for how long, ``steady_ns``, the clock is certain to keep its offset and rate.
+Holding a call is slow, so it is left to the kernel whenever that gives the same result.  So is a
+sleep for a duration on a fast clock: it ends late, as any sleep may.  A fault changes a clock only
+at the end of its current *lease* (see ``leased_time.py``), so each reading says for how long,
+``steady_ns``, the clock is certain to keep its offset and rate.
 
 A held call misses ``FUTEX_WAKE``, but so does a thread that is preempted just before it waits.
 That is why every waker first changes the word.

@@ -186,6 +186,8 @@ def test_a_single_node_has_no_links_to_cut_unless_somebody_asks() -> None:
 
 def test_a_command_keeps_all_digits_of_a_number() -> None:
     assert list(as_arguments({"rate_hz": 1234.567})) == ["--rate", "1234.567"]
+    assert list(as_arguments({"rate_hz": 100 / 3})) == ["--rate", "33.333333333333336"]
+    assert list(as_arguments({"rate_hz": 20.0})) == ["--rate", "20"]
 
 
 def test_a_report_shows_the_seed_0() -> None:
