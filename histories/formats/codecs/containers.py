@@ -108,9 +108,9 @@ class ListCodec(ObjectCodec):
 class QueueCodec(ObjectCodec):
     """The codec of queues: ``:enqueue 3``, ``:dequeue`` of an element or nil, and ``:drain``.
 
-    A drain returns all elements that it took.  It stands for one dequeue per element, each of which
-    happened at some time during the drain.  A drain of unknown outcome may have taken every element
-    that never came out.
+    A drain returns all elements that it took.  It stands for one dequeue per element and one that
+    found the queue empty, each of which happened at some time during the drain.  A drain of unknown
+    outcome may have taken every element that never came out.
 
     Attributes:
         never_dequeued: Suppose that 5 elements went into a queue, 2 came out, and a drain timed
@@ -197,12 +197,10 @@ class QueueCodec(ObjectCodec):
 
 
 def _answered_drain(key: str, taken: Data, completion: HistoryEntry) -> Iterable[DecodedOp]:
-    """Return the dequeues of a drain that ended "ok"."""
+    """Return the dequeues of a drain that ended "ok": the last of them found the queue empty."""
     if not isinstance(taken, list | None):
         raise CodecError("a drain must return a list of all elements that it took", completion)
-    if not taken:
-        return [DecodedOp(Dequeue(key), Ok())]  # It found the queue empty.
-    return _dequeues_of(key, taken)
+    return [*_dequeues_of(key, taken or ()), DecodedOp(Dequeue(key), Ok())]
 
 
 def _dequeues_of(key: str, elements: Iterable[Data]) -> Iterator[DecodedOp]:

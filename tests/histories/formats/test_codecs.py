@@ -225,9 +225,9 @@ def test_independent_keys_are_seen_where_every_value_is_a_pair() -> None:
     assert plain[0] == DecodedOp(Write("register", freeze([7, 1])), Ok())
 
 
-def test_a_drain_is_as_many_dequeues_as_it_answers() -> None:
+def test_a_drain_dequeues_until_the_queue_is_empty() -> None:
     taken = readings(QueueCodec(), ("drain", None, "ok", [5, 6]))
-    assert taken == [DecodedOp(Dequeue("queue"), Ok(5)), DecodedOp(Dequeue("queue"), Ok(6))]
+    assert taken == [DecodedOp(Dequeue("queue"), answer) for answer in (Ok(5), Ok(6), Ok())]
 
 
 def test_a_read_of_what_is_there_is_a_snapshot_of_all_that_is_written() -> None:

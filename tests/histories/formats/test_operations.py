@@ -64,6 +64,7 @@ def test_a_drain_is_dequeues_at_any_time_while_it_went_on() -> None:
         (1, Enqueue("queue", 5), 0, 1),
         (0, Dequeue("queue"), 2, 5),
         (2, Dequeue("queue"), 2, 5),
+        (3, Dequeue("queue"), 2, 5),
         (1, Enqueue("queue", 6), 3, 4),
         (0, Dequeue("queue"), 6, 7),
     ]
