@@ -83,16 +83,28 @@ RESULT_FIELD: Final = "result"
 """The field of a completion from which a user's call takes its answer, if it has that field."""
 
 
+_ARGUMENT: Final = re.compile(r"""  ".*?" | \B'.*?' | \b[a-z]+[0-9]\w*  """, re.VERBOSE)
+"""Matches what an error quotes of its call, such as the key in 'key k7 not found'."""
+_SUBJECT: Final = re.compile(r"key|queue|leader|group|connection|compare|precondition|\berr[a-z]")
+"""Matches the words by which the cause of an error says what it is about."""
+
+
 def is_err_maybe(error: str) -> bool:
     """Return whether this is MIT's "ErrMaybe": the outcome is unknown, but the call has ended."""
-    # A time-out may say "maybe applied", and that call has not ended.
-    return "errmaybe" in error.lower() or error_name(error) == "maybe"
+    return error_name(error) == "maybe"
 
 
 def error_name(error: str) -> str:
-    """Return "nokey" for "ErrNoKey", "NO_KEY" or "get k7: no key": its last cause, bare."""
-    cause = re.split("[:=]", error.lower())[-1]
-    return re.sub("^err(or)?", "", re.sub("[^a-z]", "", cause))
+    """Return the bare name of an error: "nokey" for "ErrNoKey", "NO_KEY" or "get k7: no key".
+
+    Callers compare the whole name.  A part would not do: "leader not found" says nothing about the
+    key, and a call has not ended after "timeout, maybe applied".
+    """
+    text = _ARGUMENT.sub("", error.lower())
+    last_cause = re.split("[:=]", text)[-1]
+    # In "waiting for ack: failed", only the words before the last cause say what has failed.
+    name = last_cause if _SUBJECT.search(last_cause) else text
+    return re.sub("^err(or)?", "", re.sub("[^a-z]", "", name))
 
 
 def calls_of(entries: Iterable[HistoryEntry]) -> list[tuple[HistoryEntry, HistoryEntry | None]]:

@@ -121,12 +121,11 @@ def _decode_put(
         return DecodedOp(put, Ok())  # "ErrMaybe": it has ended, and may or may not have written.
     # The put expected an existing key (a version above 0), and found none. It has changed nothing,
     # so it amounts to a read of nil.
-    if "nokey" in error and put.version:
+    name = error_name(error)
+    if name == "nokey" and put.version:
         return DecodedOp(Read(put.key), Ok(None))
 
-    if (
-        _says_mismatch(error, completion) or "nokey" in error
-    ):  # In both cases, the put has not written.
+    if name in _MISMATCHES or name == "nokey":  # In both cases, the put has not written.
         return DecodedOp(put, Ok(False))
     if completion.type != "ok":
         return DecodedOp(put, outcome_without_answer(completion))
@@ -135,18 +134,8 @@ def _decode_put(
     return DecodedOp(put, Ok(output is not False))
 
 
-def _says_mismatch(error: str, completion: HistoryEntry) -> bool:
-    """Return whether the error of a put says that the key had another version.
-
-    The word alone proves nothing: "unsupported protocol version" says nothing about the key.
-    """
-    if "errversion" in error:
-        return True
-    return completion.type != "info" and error_name(error) in _MISMATCHES
-
-
 def _decode_get(get: Call, output: Data, completion: HistoryEntry) -> Decoded:
-    if "nokey" in _error_text(completion, output) or finds_no_key(completion):
+    if error_name(_error_text(completion, output)) == "nokey" or finds_no_key(completion):
         return DecodedOp(get, Ok(None))
     if completion.type != "ok":
         return DecodedOp(get, outcome_without_answer(completion))
@@ -161,7 +150,7 @@ def _decode_get(get: Call, output: Data, completion: HistoryEntry) -> Decoded:
 
 
 def _error_text(completion: HistoryEntry, output: Data) -> str:
-    return f"{completion.error} {to_text(_field(output, 'err'))}".lower()
+    return (completion.error or to_text(_field(output, "err"))).lower()
 
 
 def _has_key(entry: HistoryEntry) -> bool:

@@ -53,10 +53,9 @@ _KINDS: Final = {
 }
 
 _INDETERMINATE_ERRORS: Final = ("maybe", "unknown", "timeout", "timed out", "deadline")
-# The next three patterns must match the whole ``_error_name``.  A part would not do: "leader not
-# found" says nothing about the key, and a write may have happened before a "checksum mismatch".
+# The next three patterns must match the whole ``error_name``.
 _NOT_FOUND_ERROR: Final = re.compile(
-    r"no(such)?key|(key.*|value|element)?(notfound|(doesnot|doesnt|not)exists?)|(queue(is)?)?empty"
+    r"no(such)?key|(key|value|element)?(notfound|(doesnot|doesnt|not)exists?)|(queue(is)?)?empty"
 )
 """Matches errors that are answers: the key or the element was not there."""
 _MISMATCH_ERROR: Final = re.compile(

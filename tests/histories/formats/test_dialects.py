@@ -245,6 +245,10 @@ def test_a_put_with_err_maybe_takes_effect_before_it_returns(
         ("info", '"ErrMaybe"', '["a" 1]', "invalid"),
         ("info", ":maybe", '["a" 1]', "invalid"),
         ("info", '"timeout, maybe applied"', '["a" 1]', "valid"),
+        ("info", '"timeout (applied: maybe)"', '["a" 1]', "valid"),
+        ("info", '"timeout while retrying after ErrVersion"', '["a" 1]', "valid"),
+        ("info", '"timeout on host nokey1"', '["a" 1]', "valid"),
+        ("fail", '"handshake: bad version"', "nil", "inconclusive"),
         ("fail", ":version-mismatch", "nil", "invalid"),
         ("fail", '"unsupported protocol version"', "nil", "inconclusive"),  # It reveals nothing.
     ],
@@ -275,6 +279,9 @@ def test_a_word_in_the_error_of_a_put_does_not_give_it_a_special_meaning(
         ("NOT_LEADER", "invalid"),
         ("dial tcp: connection refused", "invalid"),
         ("response checksum mismatch", "valid"),
+        ("checksum: mismatch", "valid"),
+        ("waiting for ack: failed", "valid"),
+        ("put k7: ErrVersion", "invalid"),
         ("unsupported protocol version in reply", "valid"),
         ("promise rejected: socket hang up", "valid"),
     ],
@@ -295,7 +302,10 @@ def test_a_put_with_a_vague_error_may_have_taken_effect(
     [
         ("ErrNoKey", "invalid"),
         ("store: key k7 not found", "invalid"),
+        ('key "a: b" not found', "invalid"),
         ("leader not found", "valid"),
+        ("leader: not found", "valid"),
+        ("key server not found", "valid"),
         ("host does not exist", "valid"),
     ],
 )
@@ -307,6 +317,12 @@ def test_only_an_error_about_the_key_answers_a_get(tmp_path: Path, error: str, w
     ]
     (path := tmp_path / "history.json").write_text(json.dumps(records))
     assert check(path, model="register").word == word
+
+
+@pytest.mark.parametrize(("taken", "word"), [("[1 2]", "valid"), ("[1]", "invalid")])
+def test_a_drain_leaves_no_element_behind(tmp_path: Path, taken: str, word: str) -> None:
+    calls = f"enqueue 1 ok 1; enqueue 2 ok 2; drain nil ok {taken}"
+    assert word_for(tmp_path, calls, model="queue") == word
 
 
 def test_the_rows_of_a_scan_are_in_the_store_that_only_its_completion_names(tmp_path: Path) -> None:
