@@ -14,7 +14,7 @@ from hearsay.checker.verdicts.verdict import (
     Valid,
     Verdict,
 )
-from tests.hearsay.analysis.diagnosis.scenes import at, calls
+from tests.checker.scenes import at, calls
 
 
 @pytest.mark.parametrize(

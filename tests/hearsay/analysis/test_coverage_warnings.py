@@ -34,8 +34,8 @@ from hearsay.options.options import RunOptions
 from hearsay.store.provenance import new_record
 from hearsay.store.run_warnings import WarningKind
 from hearsay.store.store import RunDirectory, RunStore
+from tests.checker.scenes import at, calls
 from tests.commands import hearsay_here
-from tests.hearsay.analysis.diagnosis.scenes import at, calls
 from tests.hearsay.store.test_store import record
 
 

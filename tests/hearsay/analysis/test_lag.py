@@ -9,7 +9,7 @@ import pytest
 from hearsay.analysis.lag import lacks_writes
 from hearsay.base.units import SECOND, Nanos
 from hearsay.checker.verdicts.verdict import Anomaly, Invalid
-from tests.hearsay.analysis.diagnosis.scenes import calls
+from tests.checker.scenes import calls
 from tests.hearsay.analysis.test_run_checks import Scripted
 
 

@@ -19,7 +19,7 @@ from hearsay.checker.models.versioned_register import VersionedRegister
 from hearsay.checker.verdicts.verdict import Anomaly, Invalid
 from hearsay.histories.history import History
 from hearsay.histories.text.notation_parser import parse_history
-from tests.hearsay.analysis.diagnosis.scenes import at
+from tests.checker.scenes import at
 
 REGISTER_CHECKERS = (
     LinearizabilityChecker(CasRegister()),

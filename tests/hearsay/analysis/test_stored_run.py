@@ -22,7 +22,7 @@ from hearsay.options.options import RunOptions
 from hearsay.store.run_warnings import WarningKind
 from hearsay.store.store import RunDirectory
 from tests.checker.journals import fault
-from tests.hearsay.analysis.diagnosis.scenes import calls
+from tests.checker.scenes import calls
 from tests.hearsay.store.test_store import record
 
 

@@ -6,7 +6,7 @@ import pytest
 
 from hearsay.analysis.checker_choice.hints import initial_state_hint, suggest_options
 from hearsay.histories.formats.read import ParsedHistory
-from tests.hearsay.analysis.diagnosis.scenes import calls
+from tests.checker.scenes import calls
 
 
 @pytest.mark.parametrize(

@@ -10,7 +10,7 @@ from hearsay.analysis.diagnosis.candidates import (
 )
 from hearsay.base.units import SECOND
 from hearsay.histories.text.formatting import format_seconds
-from tests.hearsay.analysis.diagnosis.scenes import at
+from tests.checker.scenes import at
 
 
 def test_a_fault_that_only_touches_a_period_is_in_it() -> None:

@@ -33,7 +33,7 @@ from hearsay.checker.verdicts.verdict import (
 from hearsay.histories.history import FaultWindow, History
 from hearsay.histories.journal.messages import RecordedMessage
 from hearsay.histories.text.notation_parser import parse_history
-from tests.hearsay.analysis.diagnosis.scenes import at, calls
+from tests.checker.scenes import at, calls
 
 STALE = parse_history(
     "0 at n0: write x 1 [1.0 s, 1.1 s]\n0 at n0: write x 2 [2.0 s, 2.1 s]\n"

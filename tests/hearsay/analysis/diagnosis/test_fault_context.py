@@ -16,7 +16,7 @@ from hearsay.base.units import MS, SECOND
 from hearsay.histories.cluster.fault_effects import Effect
 from hearsay.histories.history import FaultWindow
 from hearsay.histories.op import FOREVER
-from tests.hearsay.analysis.diagnosis.scenes import at, links
+from tests.checker.scenes import at, links
 
 
 @pytest.mark.parametrize(

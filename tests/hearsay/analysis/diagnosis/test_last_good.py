@@ -6,7 +6,7 @@ import pytest
 
 from hearsay.analysis.diagnosis.last_good import NeverArrived, Vanished, trace_miss
 from hearsay.base.units import SECOND
-from tests.hearsay.analysis.diagnosis.scenes import calls
+from tests.checker.scenes import calls
 
 
 @pytest.mark.parametrize(

@@ -11,7 +11,7 @@ from hearsay.base.units import MS, Nanos
 from hearsay.checker.raft.timeline import Point, cluster_timeline
 from hearsay.histories.cluster.observation import Leading
 from hearsay.histories.cluster.poll import Status, StatusPoll
-from tests.hearsay.analysis.diagnosis.scenes import calls
+from tests.checker.scenes import calls
 
 (READ,) = calls("read x -> 1 @5").ops
 """n0 gets it at 5,000 ms, and answers at 5,100 ms."""

@@ -20,7 +20,7 @@ from hearsay.histories.cluster.trace import RoleChanged
 from hearsay.histories.history import FaultWindow, History
 from hearsay.histories.text.formatting import capitalize
 from hearsay.histories.text.notation_parser import parse_history
-from tests.hearsay.analysis.diagnosis.scenes import at, calls, links
+from tests.checker.scenes import at, calls, links
 
 
 def lost_write(*faults: FaultWindow, reader: str = "n0", between: str = "") -> History:

@@ -155,7 +155,7 @@ MISTAKES: Final = {
     Audit.REFUSALS: Mistake(Writes.on_applied, "self._waiter_count -= len(waiters)", "pass"),
     Audit.NO_REQUEST_WAITS: Mistake(Reads._on_step_down, "in self.waiting", "in ()"),
     Audit.SESSIONS: Mistake(ClientSession.begin, "self._sequence += 1", "self._sequence = 1"),
-    Audit.OUTCOMES: Mistake(ClientSession._give_up, " or operation.in_doubt", ""),
+    Audit.OUTCOMES: Mistake(ClientSession._give_up, "if operation.may_have_executed", "if False"),
     Audit.CODEC: Mistake(Codec._fill_envelope, "envelope.hears = message.hears", "pass"),
     Audit.CALLS: Mistake(GrpcNetwork._end_call, "self._in_flight[address] -= 1", "pass"),
     Audit.TIMERS: Mistake(Host._give_input, "node.tick(now)", "node.tick(now + 1_000_000)"),

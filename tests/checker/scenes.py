@@ -1,4 +1,4 @@
-"""Make the faults and the short histories that are diagnosed."""
+"""Make short histories with faults, to be checked or diagnosed."""
 
 from __future__ import annotations
 
