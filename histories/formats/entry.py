@@ -83,10 +83,14 @@ RESULT_FIELD: Final = "result"
 """The field of a completion from which a user's call takes its answer, if it has that field."""
 
 
-_ARGUMENT: Final = re.compile(r"""  ".*?" | \B'.*?' | \b[a-z]+[0-9]\w*  """, re.VERBOSE)
-"""Matches what an error quotes of its call, such as the key in 'key k7 not found'."""
+_KEY_ARGUMENT: Final = re.compile(r"""(?<=key )(".*?"|'.*?'|\w*[0-9]\w*)""")
+"""Matches the key that an error quotes, as in 'key k7 not found'."""
+_GO_ERROR: Final = re.compile(r"\W*(?:\w+\.)?(?P<name>err(?!ors?\b)[a-z]+)")
+"""Matches the name of a Go error before its details, as in "rpc.ErrVersion: want 1, have 2"."""
 _SUBJECT: Final = re.compile(r"key|queue|leader|group|connection|compare|precondition|\berr[a-z]")
 """Matches the words by which the cause of an error says what it is about."""
+_EARLIER_ATTEMPT: Final = re.compile(r";|timeout|timed out|deadline")
+"""Matches signs that an error is only that of the last of several attempts."""
 
 
 def is_err_maybe(error: str) -> bool:
@@ -100,10 +104,14 @@ def error_name(error: str) -> str:
     Callers compare the whole name.  A part would not do: "leader not found" says nothing about the
     key, and a call has not ended after "timeout, maybe applied".
     """
-    text = _ARGUMENT.sub("", error.lower())
+    text = _KEY_ARGUMENT.sub("", error.lower())
     last_cause = re.split("[:=]", text)[-1]
-    # In "waiting for ack: failed", only the words before the last cause say what has failed.
-    name = last_cause if _SUBJECT.search(last_cause) else text
+    if go_error := _GO_ERROR.match(text):
+        name = go_error["name"]
+    elif _SUBJECT.search(last_cause) and not _EARLIER_ATTEMPT.search(text):
+        name = last_cause
+    else:  # In "waiting for ack: failed", only the words before the last cause say what failed.
+        name = text
     return re.sub("^err(or)?", "", re.sub("[^a-z]", "", name))
 
 

@@ -52,7 +52,9 @@ READS: Final = ("read", "get")
 DELETES: Final = ("delete", "del")
 
 _NO_KEY: Final = re.compile(
-    r"(^|key[ _-]?)(does[ _-]?not[ _-]?exist|not[ _-]?found)|no[ _-]?such[ _-]?key"
+    # After another word it is another kind of key, as in "signing key not found".
+    r"(^|(?<![a-z] )(the )?key[ _-]?)(does[ _-]?not[ _-]?exist|not[ _-]?found)"
+    r"|no[ _-]?such[ _-]?key"
     r"|^no[ _-]?node\b"  # ZooKeeper
     r"|^20$|code=20\b",  # Maelstrom
     re.IGNORECASE,
