@@ -170,7 +170,7 @@ def test_a_live_run_that_is_not_valid_fails_and_is_kept_where_it_is_wanted(
     """)
     done = suite.runpytest_subprocess("--hearsay-store", "kept")
     done.assert_outcomes(passed=1, failed=1)
-    done.stdout.fnmatch_lines(["*NotValid: Planted bug: stale-read*", "*Invalid: *"])
+    done.stdout.fnmatch_lines(["*NotValid: Planted bug: *stale-read*", "*Invalid: *"])
     done.stdout.fnmatch_lines(["* repeat  hearsay run *--bug stale-read*"])
     verdicts = {run.verdict for run in search_runs(suite.path / "kept")}
     assert {"invalid", "inconclusive"} <= verdicts

@@ -22,7 +22,7 @@ from tests.zoo.patch import Patch, applied
 
 MISTAKES = {
     "branches": Patch(Rules, "is_dead_branch", "common.index < commit", "False"),
-    "resizes": Patch(Puller, "_choose_source", "leader is not None and self._state", "self._state"),
+    "resizes": Patch(Puller, "_next_source", "leader is not None and self._state", "self._state"),
     "aged": Patch(
         StateMachine,
         "apply",
