@@ -248,7 +248,7 @@ def test_options_add_to_a_file_and_a_failure_is_reported_once(tmp_path: Path) ->
     signature = "audits: a strong read is confirmed"
     _, notice, _, planted, headline, *_ = failed.stdout.splitlines()
     assert notice.startswith("A run failed. See: hearsay check ")
-    assert planted.startswith("Planted bug: stale-read")
+    assert planted.startswith("Planted bug: Hearsay put the bug stale-read ")
     assert headline.startswith("Invalid: Stale read ")
     for fact in (
         "Invalid: Stale read ",
