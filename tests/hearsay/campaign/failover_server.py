@@ -16,6 +16,7 @@ import asyncio
 import json
 import os
 import sys
+import threading
 import time
 import uuid
 from contextlib import suppress
@@ -176,16 +177,19 @@ class Node:
 
 
 def write_own_file() -> None:
-    """Write and sync a file in this node's directory.
+    """Write and sync a file in this node's directory, again and again.
 
-    If a node wrote only outside of it, Hearsay would report that disk faults cannot reach it.
+    If a node wrote only outside of it during a run, Hearsay would report that disk faults cannot
+    reach it.
     """
-    with Path("pid").open("w") as file:
-        print(os.getpid(), file=file, flush=True)
-        os.fsync(file.fileno())
+    while True:
+        with suppress(OSError), Path("pid").open("w") as file:
+            print(os.getpid(), file=file, flush=True)
+            os.fsync(file.fileno())
+        time.sleep(0.5)
 
 
 if __name__ == "__main__":
-    write_own_file()
+    threading.Thread(target=write_own_file, daemon=True).start()
     addresses = dict(argument.split("=") for argument in sys.argv[3:])
     asyncio.run(Node(sys.argv[2], addresses).run(int(sys.argv[1])))
