@@ -150,9 +150,10 @@ def test_a_fault_that_is_evaded_is_not_made_up_for_by_another(
 
 
 def test_a_file_outside_is_incidental_if_the_node_syncs_its_own(tmp_path: Path) -> None:
-    done = run(LogsOutside, tmp_path, "power", "kill", nodes=1)
+    done = run(LogsOutside, tmp_path, "power", nodes=1)
     assert "messages" in done.history.faults[0].detail
-    assert done, done
+    assert done.impact is not None
+    assert not done.impact.bypassed
 
 
 @pytest.mark.full
