@@ -60,12 +60,15 @@ class NeverArrived:
         first_bad: Its first read after the write.
         unseen_tail: The acknowledged writes after the newest one that the node ever returned; empty
             if they are only a few.
+        last_arrival_ns: The end of the last read that found more than the read before it, or else
+            0.  Where writes show only after a delay, this is later than the first unseen one.
     """
 
     write: Op
     last_good_ns: int
     first_bad: Op
     unseen_tail: Sequence[Op]
+    last_arrival_ns: int
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -95,7 +98,7 @@ class _Answer(NamedTuple):
     values: tuple[Hashable, ...]
 
 
-class _Sightings(NamedTuple):
+class _Observations(NamedTuple):
     """What the answers before a read say about the write that it misses.
 
     Attributes:
@@ -133,13 +136,15 @@ def trace_miss(history: History, evidence: Sequence[Op], read: Op) -> Miss | Non
     ]
     writes_of_key = [write for write in writes if write.key == missed.key]
     if _overwrites_register(missed.op):
-        sightings = _register_sightings(missed, writes_of_key, earlier, read_values[missed.key])
+        observations = _register_observations(
+            missed, writes_of_key, earlier, read_values[missed.key]
+        )
     else:
-        sightings = _element_sightings(missed, writes_of_key, earlier)
+        observations = _element_observations(missed, writes_of_key, earlier)
 
-    if not sightings.may_have_arrived:
+    if not observations.may_have_arrived:
         return _never_arrived(missed, read, writes, answers)
-    return _vanished_or_intermittent(missed.op, read, sightings)
+    return _vanished_or_intermittent(missed.op, read, observations)
 
 
 def _missed_write(
@@ -157,12 +162,12 @@ def _missed_write(
     return max(missed, key=lambda write: write.op.invoked)
 
 
-def _register_sightings(
+def _register_observations(
     missed: _Written,
     writes_of_key: Sequence[_Written],
     answers: Sequence[_Answer],
     wrong_answer: tuple[Hashable, ...],
-) -> _Sightings:
+) -> _Observations:
     """Find the ``answers`` that show ``missed`` or a newer value, and those that are stale."""
     written_once = _values_written_once(writes_of_key)
     newer = {write.value for write in writes_of_key if precedes(missed.op, write.op)}
@@ -173,26 +178,26 @@ def _register_sightings(
     # An answer that is neither fresh nor one of these may show a concurrent write.
     stale_answers = {wrong_answer, *((value,) for value in older & written_once)}
     after_write = (answer for answer in answers if precedes(missed.op, answer.op))
-    return _Sightings(
+    return _Observations(
         may_have_arrived=any(not fresh.isdisjoint(answer.values) for answer in answers),
         good=[answer.op for answer in answers if not certainly_fresh.isdisjoint(answer.values)],
         bad=[answer.op for answer in after_write if answer.values in stale_answers],
     )
 
 
-def _element_sightings(
+def _element_observations(
     missed: _Written, writes_of_key: Sequence[_Written], answers: Sequence[_Answer]
-) -> _Sightings:
+) -> _Observations:
     """Find the ``answers`` that have the element, and those that lack it after one had it."""
     having = [answer.op for answer in answers if missed.value in answer.values]
     if not having:
-        return _Sightings(may_have_arrived=False)
+        return _Observations(may_have_arrived=False)
     if missed.value not in _values_written_once(writes_of_key):
-        return _Sightings(may_have_arrived=True)
+        return _Observations(may_have_arrived=True)
 
     after_arrival = (answer for answer in answers if precedes(having[0], answer.op))
     lacking = [answer.op for answer in after_arrival if missed.value not in answer.values]
-    return _Sightings(may_have_arrived=True, good=having, bad=lacking)
+    return _Observations(may_have_arrived=True, good=having, bad=lacking)
 
 
 def _values_written_once(writes: Sequence[_Written]) -> set[Hashable]:
@@ -201,19 +206,19 @@ def _values_written_once(writes: Sequence[_Written]) -> set[Hashable]:
 
 
 def _vanished_or_intermittent(
-    write: Op, read: Op, sightings: _Sightings
+    write: Op, read: Op, observations: _Observations
 ) -> Vanished | Intermittent | None:
     """Find where the answers before ``read`` stop showing ``write``, if that is clear."""
-    if not sightings.good:
+    if not observations.good:
         return None
-    last_good = sightings.good[-1]
+    last_good = observations.good[-1]
     if not precedes(last_good, read):
         return None
 
-    came_back = bool(sightings.bad) and precedes(sightings.bad[0], last_good)
+    came_back = bool(observations.bad) and precedes(observations.bad[0], last_good)
     if came_back:
         return Intermittent(write=write)
-    first_bad = next((op for op in sightings.bad if precedes(last_good, op)), read)
+    first_bad = next((op for op in observations.bad if precedes(last_good, op)), read)
     return Vanished(write=write, last_good=last_good, first_bad=first_bad)
 
 
@@ -236,6 +241,7 @@ def _never_arrived(
         last_good_ns=max(older, default=0),
         first_bad=next(reads_after_write, read),
         unseen_tail=_unseen_tail(writes, answers),
+        last_arrival_ns=_last_arrival_ns(answers),
     )
 
 
@@ -253,6 +259,22 @@ def _unseen_tail(writes: Sequence[_Written], answers: Sequence[_Answer]) -> Sequ
         if write.key in last_read_ns and write.op.completed < last_read_ns[write.key]
     ]
     return tail if len(tail) >= _UNSEEN_WRITES_MIN else ()
+
+
+def _last_arrival_ns(answers: Sequence[_Answer]) -> int:
+    """Return the end of the last read that found more values in its key than before; or else 0."""
+    previous_by_key: dict[str, _Answer] = {}
+    # Only the earlier of two reads proves that a write was still on its way.  If a key is read at
+    # 2 s, and again by the final reads, whatever it has gained may have arrived at 2.1 s.
+    last_missing_ns = last_arrival_ns = 0
+    for answer in answers:
+        previous = previous_by_key.get(answer.key)
+        previous_by_key[answer.key] = answer
+        if previous is None or len(answer.values) <= len(previous.values):
+            continue
+        if previous.op.invoked >= last_missing_ns:
+            last_missing_ns, last_arrival_ns = previous.op.invoked, answer.op.completed
+    return last_arrival_ns
 
 
 def _writes_in(answers: Sequence[_Answer], writes: Sequence[_Written]) -> list[Op]:

@@ -16,6 +16,7 @@ from typing import Final, NamedTuple, assert_never
 
 from hearsay.analysis.diagnosis.candidates import (
     active_between,
+    begun_by,
     describe_calm,
     list_candidates,
 )
@@ -226,13 +227,20 @@ def _interval_of_unseen_tail(
 ) -> _Interval:
     """Return the time around the moment from which no write got through any more."""
     first = miss.unseen_tail[0]
-    # ``before`` and ``after`` each hold one fault at most: the nearest on that side.
-    before = [fault for fault in faults if fault.began <= first.completed][-1:]
-    # A worker that is stuck from 5.0 s on never does the jobs that have waited since 4.5 s either.
-    after = [fault for fault in faults if fault.began > first.completed][:1]
+    before = begun_by(faults, first.completed)[-1:]
     around = active_between(faults, miss.last_good_ns, first.completed)
+
+    # The cause may come after the first unseen write.  Suppose that workers are 2 s behind and get
+    # stuck at 7 s: they never do the jobs that have waited since 5 s.  So every fault counts while
+    # earlier writes still arrive, and so does the next one.
+    later = [fault for fault in faults if fault.began > first.completed]
+    after = later[: len(begun_by(later, miss.last_arrival_ns)) + 1]
+
     remarks = dict.fromkeys(before, "the last fault before that moment")
-    remarks |= dict.fromkeys(after, "the first fault after that moment")
+    remarks |= dict.fromkeys(after[:1], "the first fault after that moment")
+    remarks |= dict.fromkeys(
+        after[1:], f"earlier writes kept arriving until {clock(Nanos(miss.last_arrival_ns))}"
+    )
 
     return _Interval(
         since_ns=miss.last_good_ns,

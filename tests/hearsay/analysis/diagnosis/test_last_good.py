@@ -61,7 +61,11 @@ def test_a_write_that_never_arrived_lies_between_the_newest_seen_one_and_the_nex
     )
     write, _, first_bad, read, _ = history.ops[3:]
     assert trace_miss(history, [write], read) == NeverArrived(
-        write=write, last_good_ns=2 * SECOND, first_bad=first_bad, unseen_tail=()
+        write=write,
+        last_good_ns=2 * SECOND,
+        first_bad=first_bad,
+        unseen_tail=(),
+        last_arrival_ns=history.ops[-1].completed,
     )
 
 
@@ -70,7 +74,11 @@ def test_a_write_is_unseen_only_if_its_key_was_read_after_it(third_s: float, uns
     history = calls(f"add s 1 @1, add s 2 @2, add s 3 @{third_s}, read s -> [] @5")
     write, *_, read = history.ops
     assert trace_miss(history, [write], read) == NeverArrived(
-        write=write, last_good_ns=0, first_bad=read, unseen_tail=[*history.ops[:unseen]] or ()
+        write=write,
+        last_good_ns=0,
+        first_bad=read,
+        unseen_tail=[*history.ops[:unseen]] or (),
+        last_arrival_ns=0,
     )
 
 
