@@ -51,9 +51,10 @@ ANSWERED_FALSE: Final = LeftOut("calls that answered false, taken as failed")
 READS: Final = ("read", "get")
 DELETES: Final = ("delete", "del")
 
+_NOT_FOUND: Final = re.compile(r"does[ _-]?not[ _-]?exist|not[ _-]?found", re.IGNORECASE)
 _NO_KEY: Final = re.compile(
     # After another word it is another kind of key, as in "signing key not found".
-    r"(^|(?<![a-z] )(the )?key[ _-]?)(does[ _-]?not[ _-]?exist|not[ _-]?found)"
+    rf"(?<![a-z] )(the )?key[ _-]?({_NOT_FOUND.pattern})"
     r"|no[ _-]?such[ _-]?key"
     r"|^no[ _-]?node\b"  # ZooKeeper
     r"|^20$|code=20\b",  # Maelstrom
@@ -122,7 +123,7 @@ class ObjectCodec:
         key, argument = self.split_key(invocation)
         # A read that fails with "key not found" has really answered.  If nil means absent, it is a
         # read of nil.  Otherwise it stays a failure and is counted, so that the file is read again.
-        if invocation.f in READS and completion is not None and finds_no_key(completion):
+        if invocation.f in READS and completion is not None and finds_no_key(completion, key):
             if self.nil_is_absent:
                 completion = structs.replace(completion, type="ok", value=None)
             else:
@@ -211,9 +212,18 @@ class ObjectCodec:
         )
 
 
-def finds_no_key(completion: HistoryEntry) -> bool:
-    """Return whether a call did not end "ok", with an error that says that its key is absent."""
-    return completion.type != "ok" and _NO_KEY.search(completion.error) is not None
+def finds_no_key(completion: HistoryEntry, key: str) -> bool:
+    """Return whether a call did not end "ok", with an error that says that ``key`` is absent."""
+    if completion.type == "ok":
+        return False
+    if _NO_KEY.search(completion.error):
+        return True
+    if not _NOT_FOUND.match(completion.error):
+        return False
+
+    # The words after a colon say what is missing, and "not found: leader" is not about the key.
+    subject = completion.error.partition(":")[2].strip(" \"'")
+    return subject in ("", key) or re.search(r"\bkey\b", subject) is not None
 
 
 def decoded_ok(call: Call, *values: Value) -> tuple[Decoded]:

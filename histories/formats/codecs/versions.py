@@ -135,7 +135,7 @@ def _decode_put(
 
 
 def _decode_get(get: Call, output: Data, completion: HistoryEntry) -> Decoded:
-    if error_name(_error_text(completion, output)) == "nokey" or finds_no_key(completion):
+    if error_name(_error_text(completion, output)) == "nokey" or finds_no_key(completion, get.key):
         return DecodedOp(get, Ok(None))
     if completion.type != "ok":
         return DecodedOp(get, outcome_without_answer(completion))
