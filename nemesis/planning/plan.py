@@ -155,7 +155,7 @@ def plan(
         return windows, templates
 
     # A run that is too short for ``timing`` has no time to wait for the system, either.
-    waits_for_system = is_paced and (at_leader or _begins_as_timed(until_ns, timing))
+    waits_for_system = is_paced and (at_leader or not _is_too_short(until_ns, timing))
     paced_deadline_ns = until_ns - round(scale * _TAIL_MS) * MS
     heal_ns = until_ns - timing.tail_ns
 
@@ -277,9 +277,9 @@ def _fill_with_follow_ups(
             duration_ns = _floor_to_ms(duration_ns // 4)
 
         first = steps_of(next(templates), at_ns + overrun_ns, duration_ns)
-        window_ns = end_ns - at_ns - duration_ns
+        follow_up_room_ns = end_ns - at_ns - duration_ns
         # The two parts are the fault and its follow-up.  The plan ends at one that does not fit.
-        for part in add_follow_up(rng, first, next(templates), window_ns, catalogue):
+        for part in add_follow_up(rng, first, next(templates), follow_up_room_ns, catalogue):
             if any(step.end_ns > deadline_ns for step in part):
                 return steps or _cut_to_fit(part, deadline_ns, duration_ns)
             steps += part
@@ -301,17 +301,6 @@ def _is_too_short(until_ns: int, timing: FaultTiming) -> bool:
     return available_ns < timing.duration_min_ns + timing.recovery_ns
 
 
-def _short_run_window(until_ns: int) -> _Window:
-    return _Window(start_ns=until_ns // 4, duration_ns=until_ns // 2)
-
-
-def _begins_as_timed(until_ns: int, timing: FaultTiming) -> bool:
-    """Return whether the first window begins at ``first_ns``, as it does in a long enough run."""
-    if _is_too_short(until_ns, timing):
-        return _short_run_window(until_ns).start_ns == timing.first_ns
-    return _floor_to_ms(timing.first_ns) == timing.first_ns
-
-
 def _sample_windows(rng: random.Random, until_ns: int, timing: FaultTiming) -> list[_Window]:
     """Sample the start and the duration of each fault.
 
@@ -319,7 +308,7 @@ def _sample_windows(rng: random.Random, until_ns: int, timing: FaultTiming) -> l
     random, so all faults always fit. Times are rounded down to whole milliseconds.
     """
     if _is_too_short(until_ns, timing):
-        return [_short_run_window(until_ns)]
+        return [_Window(start_ns=until_ns // 4, duration_ns=until_ns // 2)]
 
     available_ns = until_ns - timing.first_ns - timing.tail_ns
     min_ns = timing.duration_min_ns + timing.recovery_ns
