@@ -52,16 +52,14 @@ class FailoverAttempt(Struct, frozen=True, kw_only=True):
 def failover_attempts(events: Sequence[Event], roles: Roles) -> Iterator[FailoverAttempt]:
     """Yield the attempts in the live run with this journal."""
     ends = _ends_of_effective_faults(events)
-    for began, next_sighting in pairwise((*_leader_sightings(events), None)):
+    for began, next_report in pairwise((*_leader_reports(events), None)):
         if not isinstance(began, FaultBegan) or began.fault not in ends:
             continue
         if not forces_failover(began, roles):
             continue
 
         ended = ends[began.fault]
-        next_ended = (
-            ends.get(next_sighting.fault) if isinstance(next_sighting, FaultBegan) else None
-        )
+        next_ended = ends.get(next_report.fault) if isinstance(next_report, FaultBegan) else None
         if next_ended is not None and _is_credited_to_next_fault(ended, next_ended):
             continue
 
@@ -69,7 +67,7 @@ def failover_attempts(events: Sequence[Event], roles: Roles) -> Iterator[Failove
             kind=began.kind,
             has_failed_over=ended.successor is not UNSET,
             duration_ns=ended.failover_ns or ended.time - began.time,
-            is_replaced=next_sighting is not None and next_sighting.leader != began.leader,
+            is_replaced=next_report is not None and next_report.leader != began.leader,
             leaves_majority=roles.has_majority(roles.nodes - deposed_side(began, roles)),
         )
 
@@ -146,7 +144,7 @@ def check_leader_named(events: Sequence[Event]) -> Inconclusive | None:
 def may_have_unseen_failover(events: Sequence[Event], roles: Roles) -> bool:
     """Return whether a fault may have deposed a leader that the system has no method to name."""
     # A system that has named a leader, or has answered that there is none, does have such a method.
-    if _leader_sightings(events) or _no_leader_evidence(events):
+    if _leader_reports(events) or _no_leader_evidence(events):
         return False
 
     ends = _ends_of_effective_faults(events)
@@ -162,7 +160,7 @@ def _ends_of_effective_faults(events: Sequence[Event]) -> dict[int, FaultEnded]:
     return {end.fault: end for end in ends if end.effect is not False or end.fault in power_losses}
 
 
-def _leader_sightings(events: Sequence[Event]) -> list[FaultBegan | LagChecked]:
+def _leader_reports(events: Sequence[Event]) -> list[FaultBegan | LagChecked]:
     """Return the events that say who led: beginnings of faults, and checks of replication lag."""
     return [
         event for event in events if isinstance(event, FaultBegan | LagChecked) and event.leader

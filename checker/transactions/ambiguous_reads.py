@@ -66,15 +66,15 @@ class Ambiguity:
 
     Each open question "which write was it?" is a *choice*. For a register, each read has its own
     choice. For a list, "who appended the second 5?" is one choice for all reads, because they must
-    agree on the order of appends.  A *sighting* is one time that a read saw such a value.
+    agree on the order of appends.  An *observation* is one such value in the answer of one read.
 
     Attributes:
         columns: The history.
         writer: The step that wrote each version, or -1. The entries of values that were written
             more than once do not matter.
-        seen_index: For each sighting, the index of the value in ``columns.seen``.
-        step_of_sighting: The step that read the value.
-        choice_of_sighting: The number of the choice that decides who wrote the value.
+        seen_index: For each observation, the index of the value in ``columns.seen``.
+        step_of_observation: The step that read the value.
+        choice_of_observation: The number of the choice that decides who wrote the value.
         candidates_of_choice: The writes (steps) that each choice is between, the likeliest first.
         is_complete: True if no possible writer was left out of the candidates.
         is_list_append: True if the writes are appends.
@@ -87,8 +87,8 @@ class Ambiguity:
     columns: TxnColumns
     writer: Int32s
     seen_index: Int64s
-    step_of_sighting: Int64s
-    choice_of_sighting: Int64s
+    step_of_observation: Int64s
+    choice_of_observation: Int64s
     candidates_of_choice: tuple[tuple[int, ...], ...]
     is_complete: bool
     is_list_append: bool
@@ -191,14 +191,14 @@ class _ResolvedCopy:
         ambiguity = self._ambiguity
         decision_of_choice = np.full(len(ambiguity.candidates_of_choice), _UNDECIDED)
         decision_of_choice[list(self._decided)] = list(self._decided.values())
-        decision = decision_of_choice[ambiguity.choice_of_sighting]
+        decision = decision_of_choice[ambiguity.choice_of_observation]
 
         is_undecided = decision == _UNDECIDED
         names_write = ~is_undecided & (decision != INITIAL_WRITER)
         versions = np.full(len(decision), INITIAL_STATE)
         versions[names_write] = self._version_of_write[decision[names_write]]
         self._seen[ambiguity.seen_index] = versions
-        self._is_kept[ambiguity.step_of_sighting[is_undecided]] = False
+        self._is_kept[ambiguity.step_of_observation[is_undecided]] = False
 
     def drop_steps_of_idle_deletes(self) -> None:
         """Leave out the steps that a delete governs, unless that delete certainly wrote."""
@@ -299,10 +299,10 @@ def ambiguity_of(
 
     seen_index = np.flatnonzero(writes.repeated[columns.seen])
     reads = np.repeat(np.arange(len(columns.f)), np.diff(columns.seen_offset))[seen_index]
-    sightings = zip(columns.seen[seen_index].tolist(), reads.tolist(), strict=True)
+    observations = zip(columns.seen[seen_index].tolist(), reads.tolist(), strict=True)
     find_choices = _list_choices if is_list_append else _register_choices
-    choice_of_sighting, candidates = find_choices(inferred, sightings, writes_of_version)
-    for choice in choice_of_sighting[np.isin(reads, final_reads)].tolist():
+    choice_of_observation, candidates = find_choices(inferred, observations, writes_of_version)
+    for choice in choice_of_observation[np.isin(reads, final_reads)].tolist():
         real_writes = tuple(write for write in candidates[choice] if write != INITIAL_WRITER)
         candidates[choice] = real_writes or candidates[choice]
 
@@ -328,8 +328,8 @@ def ambiguity_of(
         columns=columns,
         writer=writes.writer,
         seen_index=seen_index,
-        step_of_sighting=reads,
-        choice_of_sighting=choice_of_sighting,
+        step_of_observation=reads,
+        choice_of_observation=choice_of_observation,
         candidates_of_choice=tuple(candidates),
         is_complete=most_equal_writes <= 2 * _CANDIDATES_PER_SIDE_MAX,
         is_list_append=is_list_append,
@@ -348,36 +348,36 @@ def _repeated_writes_by_completion(inferred: Inferred) -> Int64s:
 
 
 class _Choices(NamedTuple):
-    """The choice of each sighting, and the candidates of each choice."""
+    """The choice of each observation, and the candidates of each choice."""
 
-    of_sighting: Int64s
+    of_observation: Int64s
     candidates: list[tuple[int, ...]]
 
 
 def _register_choices(
     inferred: Inferred,
-    sightings: Iterable[tuple[int, int]],
+    observations: Iterable[tuple[int, int]],
     writes_of_version: Mapping[int, list[int]],
 ) -> _Choices:
-    """Return a choice for each of the ``sightings``, which are pairs (version, read)."""
+    """Return a choice for each of the ``observations``, which are pairs (version, read)."""
     columns, txn_of = inferred.columns, inferred.writes.txn_of
     candidates = [
         _candidates_for_read(columns, txn_of, read, writes_of_version[version])
-        for version, read in sightings
+        for version, read in observations
     ]
     return _Choices(np.arange(len(candidates)), candidates)
 
 
 def _list_choices(
     inferred: Inferred,
-    sightings: Iterable[tuple[int, int]],
+    observations: Iterable[tuple[int, int]],
     writes_of_version: Mapping[int, list[int]],
 ) -> _Choices:
     """Return a choice for the first copy of a version in any list, one for the second, etc."""
     copies_seen = Counter[tuple[int, int]]()
     choice_of_copy: dict[tuple[int, int], int] = {}
     choices = []
-    for version, read in sightings:
+    for version, read in observations:
         nth = copies_seen[version, read]
         copies_seen[version, read] += 1
         choices.append(choice_of_copy.setdefault((version, nth), len(choice_of_copy)))

@@ -224,6 +224,7 @@ def lost_updates(steps: MicroOpArrays, writes: WriteIndex, external: UInt8s) -> 
         if not external[m] or (version >= 0 and writes.repeated[version]):
             continue
 
+        # A slot is a version, or else the initial state of a key; those come after the versions.
         slot = version if version >= 0 else steps.version_count + k
         for later in range(m + 1, steps.offset[t + 1]):
             if steps.key[later] == k and steps.f[later] == WRITE:

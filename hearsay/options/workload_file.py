@@ -175,6 +175,7 @@ def _instantiate(entry: object) -> Workload:
 
 def _validation_error(chosen: Any) -> str:
     """Return what is wrong with a workload, as text that follows the name of its class; or ""."""
+    # A user's class may hold anything in these attributes, whatever their declared types are.
     name, model, checkers = chosen.name, chosen.model, chosen.checkers
     if not isinstance(name, str) or not re.fullmatch(r"\w[\w-]*", name):
         return f".name is {name!r}; use letters, digits, '-' and '_'"
@@ -196,6 +197,7 @@ def _validation_error(chosen: Any) -> str:
         )
     if model is None and not checkers:
         return " has neither a model nor checkers, so nothing would be checked"
+
     kinds: Collection[object] = shapes_of(chosen.answers)
     for kind in kinds:
         if not (isinstance(kind, type) and issubclass(kind, Call)):

@@ -30,7 +30,8 @@ def with_defaults(
 ) -> dict[str, Any]:
     """Return the options that the user gave (``raw_options``), plus the system's own defaults.
 
-    The result always names a workload, because parsing ``--option`` depends on the workload.
+    Both are keyed by the names on the command line, such as "option" and "time", and are not yet
+    parsed.  The result always names a workload, because parsing ``--option`` depends on it.
     Raises ``BadInput`` if the system cannot be loaded, or does not list that workload.
     """
     options = normalize_options(raw_options)
@@ -57,6 +58,7 @@ def with_defaults(
     implied = defaults_of(system, nodes)
     if _is_given(options, "schedule"):
         implied.pop("faults", None)
+    # The user's options override the system's defaults; ``nodes`` has already taken both in.
     return {"workload": workload, **implied, **options, "nodes": nodes}
 
 

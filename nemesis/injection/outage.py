@@ -176,14 +176,7 @@ def _limit_damage(
     it cannot repair it.  In a larger system, such a small role is damaged only if the fault names
     it or its node.
     """
-    groups = view.by_role.groups
-    may_damage_small_role = len(groups) == 1 or isinstance(fault.target, Named | Role)
-    must_keep_data: list[NodeId] = []
-    for group in groups:
-        allowed = _tolerated_failures(group) if may_damage_small_role else minority_size(len(group))
-        room = max(0, allowed - len(group.intersection(damaged)))
-        undamaged = [node for node in hit.nodes if node in group and node not in damaged]
-        must_keep_data += undamaged[room:]
+    must_keep_data = _beyond_tolerance(fault, hit.nodes, damaged, view)
     if not must_keep_data:
         return hit
 
@@ -194,6 +187,21 @@ def _limit_damage(
     if not chosen:
         raise NoTarget(f"{note}, because a majority of nodes must keep their data")
     return ResolvedTarget(tuple(node for node in view.nodes if node in chosen), note)
+
+
+def _beyond_tolerance(
+    fault: NodeFault, targets: Sequence[NodeId], damaged: Collection[NodeId], view: ClusterView
+) -> list[NodeId]:
+    """Return the ``targets`` whose damage would be more than their role tolerates."""
+    groups = view.by_role.groups
+    may_damage_small_role = len(groups) == 1 or isinstance(fault.target, Named | Role)
+    excess: list[NodeId] = []
+    for group in groups:
+        allowed = _tolerated_failures(group) if may_damage_small_role else minority_size(len(group))
+        room = max(0, allowed - len(group.intersection(damaged)))
+        undamaged = [node for node in targets if node in group and node not in damaged]
+        excess += undamaged[room:]
+    return excess
 
 
 def _describe_nodes(nodes: Sequence[NodeId], state: str) -> str:

@@ -234,6 +234,7 @@ class ProgramPool:
         for program in usable:
             program.stop_if_hopeless()
 
+        # Prefer a program that can take calls now, then any that still runs; else start one.
         alive = [program for program in usable if not program.has_ended]
         available = [program for program in alive if program.is_available]
         is_new = not alive

@@ -126,6 +126,8 @@ def _contradictions(ops: Sequence[Op], culprit: Op) -> Iterator[_Contradiction]:
         if addition.delta and began <= addition.op.completed and addition.op.invoked <= ended
     ]
 
+    # Two answers contradict each other if neither can have come first.  The later of the two is
+    # the culprit, or an answer that came after it.
     while near and near[-1].op.completed >= culprit.completed:
         later = near.pop()
         for earlier in reversed(near):

@@ -47,7 +47,7 @@ _INITIAL: Final = -1
 """Stands for the initial text where the index of a write or append is expected."""
 
 
-class _Sighting(Struct, gc=False):
+class _Observation(Struct, gc=False):
     """A ``read`` shows an appended string, which ends at the position ``end`` of its answer."""
 
     read: Op
@@ -104,7 +104,7 @@ class _TextHistory:
         self._append_lengths = sorted(set(map(len, self._appends)))
         self._source: dict[int, int] = {}
         """Maps a read, or an append that a read shows, to the op whose result it found."""
-        self._first_sighting: dict[int, _Sighting] = {}
+        self._first_observation: dict[int, _Observation] = {}
         """Maps an append to the first read that shows it."""
         self._has_guessed = False
 
@@ -132,9 +132,9 @@ class _TextHistory:
             return answer
         # Only the reads show which text each append extended.
         reads = [
-            self._first_sighting[op.index].read
+            self._first_observation[op.index].read
             for op in answer.evidence
-            if op.index in self._first_sighting
+            if op.index in self._first_observation
         ]
         context = self._with_sources([*answer.evidence, *reads])
         return counterexample_of(answer.culprits, answer.hint, context)
@@ -151,13 +151,13 @@ class _TextHistory:
             self._source[consumer] = source
             if source == _INITIAL or type(self._ops[source].call) is Write:
                 return None
-            if source in self._first_sighting:
+            if source in self._first_observation:
                 if self._has_produced(source, text, end):
                     return None
-                culprits = [self._first_sighting[source].read, read]
+                culprits = [self._first_observation[source].read, read]
                 context = [*self._with_sources(culprits), *self._parts_of(read)]
                 return counterexample_of(culprits, _DIVERGED, context)
-            self._first_sighting[source] = _Sighting(read, end)
+            self._first_observation[source] = _Observation(read, end)
             consumer, end = source, end - len(self._strings[source])
         return counterexample_of([read], _UNWRITTEN, self._with_sources([read]))
 
@@ -201,10 +201,12 @@ class _TextHistory:
 
     def _has_produced(self, append: int, text: str, end: int) -> bool:
         """Return whether a read has shown that the prefix is the result of this append."""
-        if append not in self._first_sighting:
+        if append not in self._first_observation:
             return False
-        sighting = self._first_sighting[append]
-        return sighting.end == end and self._strings[sighting.read.index].startswith(text[:end])
+        observation = self._first_observation[append]
+        return observation.end == end and self._strings[observation.read.index].startswith(
+            text[:end]
+        )
 
     def _is_producible(self, text: str, end: int, producible: dict[int, bool]) -> bool:
         """Return whether zero or more appends turn the initial or a written text into the prefix.

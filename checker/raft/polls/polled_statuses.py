@@ -304,6 +304,7 @@ def check_terms(
     Any other term may have been in its memory only, or on trial (pre-vote).  ``data_loss_times``
     has the times at which its disk may have lost data, after which it may forget its terms.
     """
+    # The node must never again be in a lower term than that of ``floor``, not even after a restart.
     floor: _TermFloor | None = None
     for incarnation in incarnations:
         all_claims = list(leader_claims(incarnation))

@@ -201,7 +201,7 @@ class AmbiguousAnalysis:
         """Return ``certain`` with the reason why neither validity nor a violation is proven."""
         if self._budget.deadline():
             return replace(certain, answers=dict.fromkeys(self._models, Solution.TIME_LIMIT))
-        reads = format_count(len(distinct(self._ambiguity.step_of_sighting)), "read")
+        reads = format_count(len(distinct(self._ambiguity.step_of_observation)), "read")
         reason = _describe_ambiguity(self._inferred, self._describer())
         return replace(
             certain, ambiguity=f"{reason}: the check left out {reads} with no clear writer"

@@ -307,6 +307,7 @@ class CaseSearch:
                 must_see = reads if is_update else reads[:i]
                 key_by_seen_txn = {read.source: read.key for read in must_see}
 
+                # The cycle closes if the reader saw another write of ``missed``, or overwrote one.
                 for missed in order.writers_between(key, after=source, through=row):
                     miss = CycleEdge(src=row, dst=missed, kind=RW, key=key)
                     if missed in key_by_seen_txn:

@@ -10,11 +10,11 @@ key. Such a delete may have been *idle*: it found no row, and so wrote nothing.
 
 Four more things are known by their numbers, and an array ``x_of_y`` has the x of each y:
 
-  step      A micro-operation of the original history.
-  sighting  A value that an ambiguous read returned (see ``Ambiguity``).
-  read      An open read, as in ``OpenReads``.  These are some of the sightings.
-  write     A write that the order must place, as in ``Accesses``.  The initial state of a key is
-            one, too; its step is ``INITIAL_WRITER``.
+  step         A micro-operation of the original history.
+  observation  A value that an ambiguous read returned (see ``Ambiguity``).
+  read         An open read, as in ``OpenReads``.  These are some of the observations.
+  write        A write that the order must place, as in ``Accesses``.  The initial state of a key
+               is one, too; its step is ``INITIAL_WRITER``.
 """
 
 from __future__ import annotations
@@ -97,8 +97,8 @@ class OpenReadSolver:
         self._accesses = accesses_of(self._resolved, is_list_append=False)
         self._step_of_write = _step_of_each_write(self._accesses, original)
 
-        is_open = self._open_sightings(left_out)
-        self._choice_of_read = ambiguity.choice_of_sighting[is_open]
+        is_open = self._open_observations(left_out)
+        self._choice_of_read = ambiguity.choice_of_observation[is_open]
         self._reads = self._open_reads(is_open)
 
         graph = with_client_orders(self._resolved)
@@ -113,17 +113,17 @@ class OpenReadSolver:
             others = tuple(kind for kind in spec.ignored_edges if kind != REALTIME)
             self._problem_with_timely_writers = self._polygraph(timely_writers, others)
 
-    def _open_sightings(self, left_out: Collection[int]) -> Bools:
-        """Return a mask of the sightings (see ``Ambiguity``) that the order is to explain."""
+    def _open_observations(self, left_out: Collection[int]) -> Bools:
+        """Return a mask of the observations (see ``Ambiguity``) that the order is to explain."""
         ambiguity, key = self._ambiguity, self._original.columns.key
         ignored_keys = key[[ambiguity.blind_delete_of_choice[choice] for choice in left_out]]
-        is_external = self._original.external[ambiguity.step_of_sighting] == 1
-        is_open: Bools = is_external & ~np.isin(key[ambiguity.step_of_sighting], ignored_keys)
+        is_external = self._original.external[ambiguity.step_of_observation] == 1
+        is_open: Bools = is_external & ~np.isin(key[ambiguity.step_of_observation], ignored_keys)
         return is_open
 
     def _open_reads(self, is_open: Bools) -> OpenReads:
         columns = self._original.columns
-        step_of_read = self._ambiguity.step_of_sighting[is_open]
+        step_of_read = self._ambiguity.step_of_observation[is_open]
         return OpenReads(
             reader=self._ambiguity.txn_of[step_of_read],
             key=columns.key[step_of_read],

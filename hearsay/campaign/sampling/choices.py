@@ -145,6 +145,7 @@ class _ChoicesBuilder:
         workloads = supported.values or offered.values
         conflicts = list(self._conflicts_of_settings(values, workloads))
 
+        # The campaign chooses the kinds of faults only if the user has not.
         faults = FaultChoices(kinds={}, left_out={})
         if FAULTS not in self._fixed and "schedule" not in self._fixed:
             faults = self._fault_choices(values)
@@ -152,6 +153,7 @@ class _ChoicesBuilder:
             values[AT_ONCE] = ("1", "2", "3") if faults.kinds else ()
             conflicts += faults.conflicts
 
+        # Whoever chose the kinds, the campaign may aim the faults, unless a schedule fixes them.
         has_random_faults = "schedule" not in self._fixed and bool(
             faults.kinds or self._options.faults
         )

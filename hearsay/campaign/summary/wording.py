@@ -149,6 +149,7 @@ def _describe_changed_lines(lines: LinesSummary, runs: int) -> Iterator[str]:
         where = f"any measured run ({lines.measured_runs:,} of {format_count(runs, 'run')})"
     yield f"{changed}; {sum(map(len, lines.missing.values())):,} did not run in {where}:"
     for path, numbers in lines.missing.items():
+        # Print runs of consecutive lines as ranges: 3, 4, 5 and 9 become "3-5, 9".
         firsts = (number for number in numbers if number - 1 not in numbers)
         lasts = (number for number in numbers if number + 1 not in numbers)
         spans = (f"{a}-{b}" if a < b else f"{a}" for a, b in zip(firsts, lasts, strict=True))

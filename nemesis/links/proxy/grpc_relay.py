@@ -60,8 +60,18 @@ _UNKNOWN_STREAM: Final = (_NO_CLIENT_STREAM, None)
 class _Call:
     """One gRPC call passing through the proxy: an HTTP/2 stream that the client opened.
 
-    ``requests`` has the streams on which we forward it to the server: normally one, several if the
-    call is duplicated, none if it is dropped. ``reply`` is the outgoing stream to the client.
+    The relay forgets a call when both directions have ended, or when either side resets it.  A call
+    whose reply is lost never ends by itself; it stays until the client gives up and resets it.
+
+    Attributes:
+        reply: The outgoing stream to the client.
+        window: The client's credit for the bytes of its request.
+        requests: The streams on which we forward it to the server: normally one, several if the
+            call is duplicated, none if it is dropped.
+        ignores_reply: True if the server's reply is not passed on, because a fault loses it, or
+            because we have answered in the server's place.
+        reply_begun: True once the server has sent its first headers.
+        request_ended, reply_ended: True once that direction of the client's stream has ended.
     """
 
     reply: SendQueue
@@ -106,6 +116,7 @@ class GrpcRelay:
         self._first_client_bytes = bytearray()
         self._first_server_bytes = bytearray()
         self._calls: dict[int, _Call] = {}
+        """The calls in progress, by the client's stream ID."""
         self._server_streams: dict[int, tuple[int, _Call]] = {}
         """The streams that we opened to the server: stream ID -> (client's stream ID, call)."""
         self._last_finished_stream = 0
@@ -113,6 +124,7 @@ class GrpcRelay:
         self._got_goaway = False
         """True if the server has sent GOAWAY, so that no more streams may be opened."""
         self._windows: dict[int, ReceiveWindow] = {}
+        """The server's credit for the bytes of each reply, by the ID of our stream to it."""
         self._next_server_stream = 1
         self._delayed: list[_DelayedSend] = []
         self._now_s = 0.0
