@@ -22,7 +22,6 @@ MODEL = CasRegister()
 REGISTER = calls("register", st.just("k0"))
 
 
-@pytest.mark.deep
 @given(histories())
 def test_any_history_can_be_printed_and_read_again(history: History) -> None:
     assert parse_history(print_history(history)) == history

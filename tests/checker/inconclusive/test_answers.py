@@ -32,7 +32,6 @@ def test_a_kind_of_call_that_was_answered_once_is_enough() -> None:
     assert isinstance(verdict, Valid)
 
 
-@pytest.mark.deep
 @pytest.mark.parametrize("ended", ["unknown (broke) [5, ?]", "failed (broke) [5, 6]"])
 def test_a_kind_of_call_that_never_was_leaves_the_run_unknown(ended: str) -> None:
     verdict = check_answers(parse_history(f"{ANSWERED}2: cas x 1 -> 2: {ended}"))
@@ -44,7 +43,6 @@ def test_a_history_without_calls_is_not_valid() -> None:
     assert isinstance(check_answers(parse_history("")), Inconclusive)
 
 
-@pytest.mark.deep
 @pytest.mark.parametrize(
     "ended", ["unknown (no such table) [9, ?]", "failed (no such table) [9, 10]"]
 )

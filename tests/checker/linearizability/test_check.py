@@ -307,7 +307,6 @@ def test_a_search_that_crashes_proves_nothing_and_hides_nothing(
     assert isinstance(verdict, Invalid)
 
 
-@pytest.mark.deep
 def test_many_keys_and_crashes_of_a_correct_register_raise_no_alarm() -> None:
     rng = random.Random(5)
     shape = Shape(ops=2000, processes=10, keys=20, values=None, unknown=0.05)
@@ -352,7 +351,6 @@ def test_a_bad_answer_is_found_among_thousands_and_many_crashed_writes(value: st
     assert len(anomaly.evidence) <= 3
 
 
-@pytest.mark.deep
 def test_hard_keys_in_threads_get_the_same_verdict() -> None:
     # Anomalies are ordered by key, no matter which thread finishes first.
     texts = [

@@ -32,12 +32,10 @@ from tests.checker.oracles.histories import random_history
 from tests.checker.oracles.random_histories import Shape, correct_history
 from tests.checker.oracles.vocabulary import VOCABULARIES
 from tests.ops import crashed, late_reads, op_of
-from tests.tiers import deep_after
 
 MODEL = CasRegister()
 
 
-@pytest.mark.deep
 @pytest.mark.parametrize("processes", [5, 12])
 def test_a_long_history_is_decided_with_a_witness(processes: int) -> None:
     shape = Shape(ops=2500, processes=processes, values=4, unknown=0.01, failed=0.02)
@@ -47,7 +45,6 @@ def test_a_long_history_is_decided_with_a_witness(processes: int) -> None:
     verify(history.ops, MODEL, found.order)
 
 
-@pytest.mark.deep
 def test_more_than_sixty_four_operations_at_once() -> None:
     # A bit set of this many open operations needs several 64-bit words.
     ops = [
@@ -74,7 +71,6 @@ def test_more_reads_in_a_row_than_a_word_has_bits(reads: int, seen: tuple[int, i
     assert isinstance(search_compiled(ops, MODEL, Budget()), expected)
 
 
-@pytest.mark.deep
 @pytest.mark.parametrize("overtaking", [*range(58, 66), *range(122, 130)])
 def test_a_slow_write_that_as_many_overtake_as_a_word_has_bits(overtaking: int) -> None:
     steps: list[tuple[Call, Ok]] = [(Write("x", 1), Ok())] * overtaking
@@ -84,7 +80,7 @@ def test_a_slow_write_that_as_many_overtake_as_a_word_has_bits(overtaking: int) 
     assert isinstance(search_compiled(ops, MODEL, Budget()), Linearizable)
 
 
-@pytest.mark.parametrize("seed", deep_after(3, range(60)))
+@pytest.mark.parametrize("seed", range(60))
 def test_the_searches_agree_on_long_histories_with_rare_writes_and_slow_calls(seed: int) -> None:
     rng = random.Random(seed)
     writes_share, wrong_share = rng.choice((0.01, 0.03, 0.4)), rng.choice((0, 0.005))
@@ -107,7 +103,6 @@ def test_the_searches_agree_on_long_histories_with_rare_writes_and_slow_calls(se
     assert type(DepthFirstSearch(ops, MODEL).run(Budget())) is expected
 
 
-@pytest.mark.deep
 def test_hundreds_of_crashed_writes_cost_next_to_nothing() -> None:
     rng = random.Random(2)
     values: list[int | None] = [rng.randrange(5) for _ in range(500)]
@@ -122,7 +117,6 @@ def test_hundreds_of_crashed_writes_cost_next_to_nothing() -> None:
     assert isinstance(search_compiled(few, MODEL, budget), Linearizable)
 
 
-@pytest.mark.deep
 def test_more_members_of_one_kind_than_a_lane_counts() -> None:
     ops = [*crashed([Write("x", 0)] * 33_000), *late_reads([0, 0], 33_000)]
     assert isinstance(search_compiled(ops, MODEL, Budget()), Linearizable)
@@ -143,7 +137,6 @@ def test_a_spent_budget_is_unknown_and_says_how_far_it_got() -> None:
     assert "gave up at op 40" in verdict.detail
 
 
-@pytest.mark.deep
 def test_memory_is_bounded_by_bytes_too() -> None:
     budget = Budget(states_max=10**9, bytes_max=4 * 2**20)
     found = search_compiled(hard_sums().ops, Counter(), budget)
@@ -151,7 +144,6 @@ def test_memory_is_bounded_by_bytes_too() -> None:
     assert found.cause is Cause.MEMORY_LIMIT
 
 
-@pytest.mark.deep
 def test_a_deadline_is_asked_again_and_again() -> None:
     requested = 0
 
@@ -191,7 +183,6 @@ def test_a_large_bad_history_is_explained_by_a_small_part(name: str) -> None:
     assert isinstance(check(history.only(evidence), model), Invalid)
 
 
-@pytest.mark.deep
 def test_no_excerpt_of_a_good_history_is_refuted_by_itself(histories: int) -> None:
     # The stretch may begin with any value, and calls open at its start may have taken effect.
     rng = random.Random(77)
@@ -207,7 +198,6 @@ def test_no_excerpt_of_a_good_history_is_refuted_by_itself(histories: int) -> No
             assert isinstance(decide_from_any_value(part, Budget()), CompiledOrder)
 
 
-@pytest.mark.deep
 def test_a_bad_excerpt_is_bad_far_into_a_wide_history() -> None:
     # The stretch is refuted by itself, without keeping all configurations on the way there.
     shape = Shape(ops=3000, processes=14, values=3, unknown=0.0, failed=0.0)
@@ -239,7 +229,6 @@ def _narrow(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(engine, "_WIDTH_FACTOR", 2)
 
 
-@pytest.mark.deep
 @pytest.mark.usefixtures("_narrow")
 def test_an_excerpt_shows_the_same_first_answer_as_everything_before(histories: int) -> None:
     # The narrow search gets stuck at an answer with only a few of the possible configurations.
@@ -259,7 +248,6 @@ def test_an_excerpt_shows_the_same_first_answer_as_everything_before(histories: 
     assert shown > histories / 100, "else nothing of this was tested"
 
 
-@pytest.mark.deep
 @pytest.mark.usefixtures("_narrow")
 def test_evidence_from_an_excerpt_is_bad_by_itself_and_small(histories: int) -> None:
     rng = random.Random(79)

@@ -74,7 +74,6 @@ def test_the_search_says_what_the_definition_says(histories: int) -> None:
     assert histories / 20 < bad < histories * 19 / 20, "the histories must be of both sorts"
 
 
-@pytest.mark.deep
 def test_writes_are_kept_where_a_compare_and_set_does() -> None:
     # If a crashed write or a crashed compare-and-set can explain a read, the search must use the
     # compare-and-set. Trying both would take 90,000 configurations.
@@ -90,7 +89,6 @@ def test_writes_are_kept_where_a_compare_and_set_does() -> None:
     assert answer.configurations < 1_000
 
 
-@pytest.mark.deep
 def test_a_value_that_came_too_often_is_found() -> None:
     case = Case(ops=300, clients=5, crashed=0.02, fault=Fault.WORN_OUT)
     verdict = check(object_history(case, seed=1), MODEL)

@@ -39,7 +39,6 @@ def test_a_verdict_names_the_cheapest_engine_that_suffices(case: Case, engine: s
     assert verdict.note.endswith(f"answered ops (by {engine})")
 
 
-@pytest.mark.deep
 def test_the_breadth_first_search_refutes_where_many_calls_have_crashed() -> None:
     ops = object_history(Case(ops=200, clients=5, crashed=0.2, fault=Fault.MIXED_UP), seed=1).ops
     budget = Budget(states_max=10_000)
@@ -47,7 +46,6 @@ def test_the_breadth_first_search_refutes_where_many_calls_have_crashed() -> Non
     assert isinstance(PythonSearch()(ops, MODEL, budget), SearchCounterexample)
 
 
-@pytest.mark.deep
 def test_calls_that_took_effect_as_they_began_are_decided_however_late_they_returned() -> None:
     items = [n * n % 7 for n in range(40)]
     lines = [f"{n}: enqueue q {item} [{n}, {100 - n}]" for n, item in enumerate(items)]

@@ -55,7 +55,6 @@ class Remembered:
         return after
 
 
-@pytest.mark.deep
 @pytest.mark.parametrize("name", VOCABULARIES)
 def test_the_searches_say_what_the_definition_says(
     name: str, histories: int, first_seed: int, monkeypatch: pytest.MonkeyPatch

@@ -68,7 +68,6 @@ def doubted(rng: random.Random, history: History) -> History:
     return renumbered(ops)
 
 
-@pytest.mark.deep
 @pytest.mark.parametrize("change", [with_other_processes, widened, doubted])
 @pytest.mark.parametrize("name", NAMES)
 def test_a_good_history_stays_good(
@@ -83,7 +82,6 @@ def test_a_good_history_stays_good(
         assert is_good(after, model), f"{print_history(history)}\n\n{print_history(after)}"
 
 
-@pytest.mark.deep
 @pytest.mark.parametrize("change", [with_other_processes, without_an_unknown])
 @pytest.mark.parametrize("name", NAMES)
 def test_a_bad_history_stays_bad(

@@ -29,7 +29,6 @@ from tests.checker.oracles.random_histories import Shape
 from tests.checker.oracles.vocabulary import KEY, VOCABULARIES
 from tests.checker.public import check_exported
 from tests.ops import print_history
-from tests.tiers import deep_after
 
 SHAPES = (
     Shape(ops=6),
@@ -42,7 +41,7 @@ ERRS = (0.0, 0.15, 0.6)
 
 
 @pytest.mark.cpu_allowance(1)
-@pytest.mark.parametrize("name", deep_after(2, VOCABULARIES))
+@pytest.mark.parametrize("name", VOCABULARIES)
 def test_the_verdict_is_that_of_the_definition(name: str, histories: int) -> None:
     vocabulary = VOCABULARIES[name]
     model = vocabulary.model(name)
@@ -70,7 +69,6 @@ def test_the_verdict_is_that_of_the_definition(name: str, histories: int) -> Non
     assert min(of_each_sort) > histories / 20, "the histories must be of both sorts"
 
 
-@pytest.mark.deep
 @pytest.mark.parametrize(
     ("name", "initial", "setup"),
     [
@@ -144,7 +142,6 @@ def test_a_closed_part_of_a_good_history_is_good(name: str, histories: int) -> N
     assert smaller > histories / 20
 
 
-@pytest.mark.deep
 @pytest.mark.parametrize("name", VOCABULARIES)
 def test_the_searches_get_stuck_at_the_same_completion(name: str, histories: int) -> None:
     # Without look-ahead, both must stop at the first completion that no order explains.

@@ -97,7 +97,6 @@ def test_monitor_does_not_report_what_a_call_in_flight_may_still_explain() -> No
     assert monitor.record_invocation(ProcessId(1), Read("x"), Nanos(10)) is None
 
 
-@pytest.mark.deep
 def test_memory_is_bounded_by_what_is_open() -> None:
     rng = random.Random(8)
     history = correct_history(rng, Shape(ops=3000, processes=5, values=None, unknown=0, failed=0))

@@ -49,7 +49,6 @@ NEAR_LINEAR: Final = [name for name in SUBJECTS if name not in {"counter", "sums
 INITIAL: Final = {"semaphore": 2}
 
 
-@pytest.mark.deep
 @pytest.mark.parametrize("name", NEAR_LINEAR)
 def test_whatever_is_decided_is_so_by_the_definition(name: str, histories: int) -> None:
     histories_max = 10 * histories
@@ -67,7 +66,6 @@ def test_whatever_is_decided_is_so_by_the_definition(name: str, histories: int) 
     assert counts["PatternCounterexample"] > histories_max // 25, counts
 
 
-@pytest.mark.deep
 @pytest.mark.parametrize("name", NEAR_LINEAR)
 def test_large_correct_histories_have_a_witness(name: str) -> None:
     rng = random.Random(name)
@@ -82,7 +80,6 @@ def test_large_correct_histories_have_a_witness(name: str) -> None:
     assert decided or name in {"queue", "stack", "priority-queue", "unordered-queue"}
 
 
-@pytest.mark.deep
 @pytest.mark.parametrize("name", ["queue", "stack", "priority-queue", "unordered-queue"])
 def test_items_that_come_and_go_at_random_times_are_always_decided(
     name: str, histories: int
@@ -124,7 +121,6 @@ def _require_right(
             assert reason
 
 
-@pytest.mark.deep
 @pytest.mark.parametrize("name", sorted({*NEAR_LINEAR, "cas-register"} - MODEL_OF.keys()))
 def test_few_values_and_strange_owners_are_checked_as_by_the_models(
     name: str, histories: int

@@ -29,14 +29,13 @@ from tests.checker.oracles.histories import random_history
 from tests.checker.oracles.random_histories import Shape
 from tests.checker.oracles.vocabulary import VOCABULARIES
 from tests.ops import print_history
-from tests.tiers import deep_after
 
 SHAPE = Shape(ops=6, processes=3, unknown=0.15)
 
 
 @pytest.mark.cpu_allowance(2)
 @pytest.mark.usefixtures("both_ways")
-@pytest.mark.parametrize("name", deep_after(2, VOCABULARIES))
+@pytest.mark.parametrize("name", VOCABULARIES)
 def test_every_path_gives_the_verdict_of_the_definition(name: str, histories: int) -> None:
     """Check the built-in model, and a subclass in which a read resets the object."""
     built_in, rng = VOCABULARIES[name].model(name), random.Random(f"paths {name}")
@@ -85,7 +84,6 @@ def test_a_model_keeps_only_the_shortcuts_that_were_proved_for_it() -> None:
         )
 
 
-@pytest.mark.deep
 @pytest.mark.parametrize("condition", Condition)
 def test_a_linearizable_history_meets_every_weaker_condition(condition: Condition) -> None:
     model, rng = CasRegister(), random.Random(condition.value)
@@ -123,7 +121,6 @@ def test_the_verdict_is_announced_before_evidence_is_sought_in_a_budget_of_its_o
     assert any("may not be minimal" in line for line in verdict.anomalies[0].details)
 
 
-@pytest.mark.deep
 @pytest.mark.usefixtures("both_ways")
 @pytest.mark.parametrize(("ended", "evidence"), [(3, (1, 4)), (99, (1, 2, 4))])
 def test_two_or_three_operations_prove_a_lost_append(ended: int, evidence: tuple[int, ...]) -> None:

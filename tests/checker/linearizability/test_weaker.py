@@ -78,7 +78,6 @@ def is_sequential(ops: Sequence[Op], model: Model[Any]) -> bool:
     return False
 
 
-@pytest.mark.deep
 def test_sequential_consistency_is_that_of_the_definition(histories: int) -> None:
     rng = random.Random(31)
     of_each_sort = [0, 0]

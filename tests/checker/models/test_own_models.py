@@ -221,7 +221,6 @@ def _is_sequential(ops: Sequence[Op]) -> bool:
     return False
 
 
-@pytest.mark.deep
 def test_own_models_are_sequential_as_brute_force_says() -> None:
     rng, invalid = random.Random(1), 0
     for _ in range(60):
@@ -239,7 +238,6 @@ def test_evidence_against_sequential_consistency_leaves_out_what_does_not_matter
     assert anomaly_of(verdict).evidence == (10, 11)
 
 
-@pytest.mark.deep
 def test_evidence_is_the_last_possible_state_and_what_cannot_follow_it() -> None:
     ops = list(random_jobs(random.Random(2), 600, 0).ops)
     late = next(op for op in ops[550:] if op.call == Take() and isinstance(op.outcome, Ok))
@@ -441,7 +439,6 @@ def bursts(answers: Sequence[int]) -> History:
     return History.of(ops)
 
 
-@pytest.mark.deep
 def test_a_long_queue_that_serves_in_the_order_of_the_calls_takes_few_steps() -> None:
     model = Backlog()
     verdict = check(bursts(range(100)), model, budget=Budget(deadline=lambda: model.steps > 3000))
@@ -466,7 +463,6 @@ def test_a_copy_of_a_state_shares_parts_only_where_the_state_does(is_shared: boo
     assert copied == {"all": ([{1, 2}],), "held": [[{1, 2} if is_shared else {1}]]}
 
 
-@pytest.mark.deep
 def test_the_compiled_search_also_names_the_answer_that_the_model_allows() -> None:
     calls = [{"f": "count", "start": 2 * i, "end": 2 * i + 1, "result": 0} for i in range(600)]
     calls[-1]["result"] = 5

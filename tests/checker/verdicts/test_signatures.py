@@ -53,7 +53,6 @@ def buggy(bug: str, seed: int) -> list[str]:
     return calls
 
 
-@pytest.mark.deep
 @pytest.mark.parametrize("bug", ["stale-read", "lost-write", "value-from-nowhere"])
 def test_a_bug_of_registers_has_one_signature_with_any_seed(bug: str) -> None:
     assert [symptoms("cas-register", *buggy(bug, seed)) for seed in range(3)] == [{bug}] * 3
@@ -84,7 +83,6 @@ def test_values_that_are_written_again_do_not_pass_for_seen_again(then: str, sym
     assert symptoms("cas-register", *filter(None, steps)) == {symptom}
 
 
-@pytest.mark.deep
 def test_the_first_flaw_of_a_key_does_not_hide_a_value_from_nowhere() -> None:
     calls = (*buggy("stale-read", 0), "read k19 -> -1")
     assert symptoms("cas-register", *calls) == {"stale-read", "value-from-nowhere"}

@@ -86,7 +86,6 @@ def warnings_of(run: RunDirectory) -> list[str]:
     return [warning.text for warning in found]
 
 
-@pytest.mark.deep
 def test_shortfall_that_a_fault_explains_needs_no_warning(tmp_path: Path) -> None:
     run = stored(tmp_path, fails=lambda at, node: 5 <= at < 9 and node == 0)
     assert warnings_of(run) == []
@@ -136,7 +135,6 @@ def test_a_node_that_answered_nothing_is_reported(tmp_path: Path) -> None:
     ]
 
 
-@pytest.mark.deep
 @pytest.mark.parametrize("until", [7.9, 9])
 def test_a_standstill_during_the_faults_is_reported_wherever_the_verdict_is(
     tmp_path: Path, until: float

@@ -55,7 +55,6 @@ def loss_of(verdict: Verdict) -> str | None:
 ONE_LOST = "1 of 2 acknowledged additions lost"
 
 
-@pytest.mark.deep
 @pytest.mark.parametrize("workload", ["set", "set-full", "g-set", "broadcast"])
 @pytest.mark.parametrize(
     ("mark", "ended", "first", "second", "loss"),

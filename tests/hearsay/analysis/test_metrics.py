@@ -75,7 +75,6 @@ def output(folder: Path, *arguments: str | Path) -> str:
     return hearsay_here(*arguments, cwd=folder).stdout
 
 
-@pytest.mark.deep
 def test_metrics_are_the_same_wherever_they_are_shown(tmp_path: Path) -> None:
     run = stored(tmp_path)
     assert LINE in output(tmp_path, "check", run.path).splitlines()

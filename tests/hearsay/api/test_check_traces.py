@@ -147,7 +147,6 @@ def test_the_shipped_schema_is_that_of_the_types(golden: GoldenFiles) -> None:
     golden.check(path, json.dumps(schema(), indent=1) + "\n")
 
 
-@pytest.mark.deep
 @pytest.mark.parametrize(
     ("other", "in_time", "late"), [(BOOTS, 0, 3), (LEADS, 1, 1)], ids=["lawful", "two leaders"]
 )

@@ -123,7 +123,6 @@ def run(store: Path, **options: Any) -> hearsay.RunResult:
     return hearsay.run(ROOT / "docs/store/system.py", faults="none", store=store, **options)
 
 
-@pytest.mark.deep
 @pytest.mark.usefixtures("stale_with_seed_2")
 def test_repeat_returns_the_worst_run(tmp_path: Path) -> None:
     worst = run(tmp_path, seed=1, repeat=3)

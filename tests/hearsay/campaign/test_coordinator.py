@@ -144,7 +144,6 @@ def test_failing_fast_ends_the_search_at_the_first_violation(file: Path, groups:
     assert [type(job) for job in workers.did[3:]] == [ShrinkJob] * groups
 
 
-@pytest.mark.deep
 def test_a_campaign_that_fails_fast_shrinks_even_if_its_time_is_over(
     file: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -163,7 +162,6 @@ def test_a_campaign_that_fails_fast_shrinks_even_if_its_time_is_over(
     assert last.seconds_left is None
 
 
-@pytest.mark.deep
 @pytest.mark.parametrize("when", range(0, 15, 2))
 def test_a_campaign_goes_on_wherever_it_was_broken_off(file: Path, when: int) -> None:
     def interrupts(_: Job) -> None:
@@ -201,7 +199,6 @@ def test_a_campaign_is_resumed_only_on_request_and_with_the_same_file(file: Path
     assert other.text != record.text
 
 
-@pytest.mark.deep
 def test_a_campaign_that_somebody_conducts_is_left_to_them(file: Path) -> None:
     first, _ = opened(file)
     with first:

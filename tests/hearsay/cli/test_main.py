@@ -2,12 +2,14 @@
 
 from __future__ import annotations
 
+import errno
 import json
 import subprocess
 from pathlib import Path
 
 import pytest
 
+from hearsay.cli.errors import explain_failure
 from tests.commands import command, hearsay, hearsay_here
 from tests.processes import ROOT, python
 
@@ -111,3 +113,13 @@ def test_threads_that_a_users_code_leaves_do_not_keep_the_process(tmp_path: Path
 @pytest.mark.deep
 def test_the_package_runs_as_a_module() -> None:
     assert python("-m", "hearsay", "--version") == hearsay_here("--version").stdout
+
+
+def test_a_full_disk_gets_a_remedy_and_keeps_the_message_of_whoever_noticed_it() -> None:
+    full = OSError(errno.ENOSPC, "No space left on device")
+    wrapped = RuntimeError("cannot write journal.jsonl")
+    wrapped.__cause__ = full
+
+    remedy = "'hearsay runs --prune' deletes old runs"
+    assert explain_failure(full) == (f"no space left on the disk; {remedy}", 4)
+    assert explain_failure(wrapped) == (f"cannot write journal.jsonl; {remedy}", 4)

@@ -187,7 +187,6 @@ def test_intervals_contain_the_moment_at_which_the_call_took_effect() -> None:
         assert op.invoked <= moment <= op.completed
 
 
-@pytest.mark.deep
 def test_measured_concurrency_is_the_true_one() -> None:
     options = some_options(concurrency=7)
     run = virtual_run(READS, after(10 * MS), options=options).run()
@@ -200,7 +199,6 @@ def test_measured_concurrency_is_the_true_one() -> None:
 OUTCOMES = st.one_of(st.just(Ok(None)), st.just(Failed("refused")), st.just(Indeterminate("broke")))
 
 
-@pytest.mark.deep
 @given(
     replies=st.lists(
         st.lists(st.tuples(st.integers(0, 1500 * MS), OUTCOMES), max_size=2), min_size=1

@@ -106,7 +106,6 @@ def test_simulated_runs_get_workloads_on_which_reads_have_an_effect(explore: str
     assert {plan.options.workload for plan in plans} <= {*PLAIN_READ_WORKLOADS}
 
 
-@pytest.mark.deep
 def test_live_runs_get_such_workloads_too_and_no_option_without_effect() -> None:
     spec, _ = default_spec({"reads": "local", "at_once": 2, "seed": 1}, 60)
     runs = [task.given for task in tasks_of(spec, 1, choices_of(spec))]

@@ -32,7 +32,6 @@ def numeric_options(group: Any, *path: str) -> Iterator[list[str]]:
                 yield [*path, name, *required, option.opts[0], odd]
 
 
-@pytest.mark.deep
 def test_every_option_that_is_a_number_is_looked_at_before_its_command_begins() -> None:
     commands = typer.main.get_command(create_app())
     requested = list(numeric_options(commands))

@@ -105,7 +105,6 @@ def command(*arguments: str | Path) -> tuple[int, str]:
     return done.returncode, " ".join((done.stdout + done.stderr).split())
 
 
-@pytest.mark.deep
 def test_each_run_gets_its_own_copy_of_the_system(file: Path) -> None:
     counting = """
 class Counting(Dispenser):
@@ -161,7 +160,6 @@ def test_incomplete_workload_is_refused(file: Path, change: str, message: str) -
         parse_options({"workload": "tickets.py:Wrong"})
 
 
-@pytest.mark.deep
 def test_run_is_checked_again_by_the_file_that_it_names(
     file: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -192,7 +190,6 @@ def test_run_is_replayed_from_another_directory(
     assert command("replay", "latest", "--store", ".")[0] == 0
 
 
-@pytest.mark.deep
 def test_mistake_in_a_workload_ends_the_run_and_keeps_its_calls(file: Path) -> None:
     code, message = run("--option", "breaks=yes")
     assert code == 2

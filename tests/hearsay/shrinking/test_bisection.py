@@ -47,7 +47,6 @@ def test_a_sudden_cause_is_found_with_few_continuations(
     assert sum(point.decided for point in found.points) <= 21
 
 
-@pytest.mark.deep
 @pytest.mark.parametrize(("before", "after"), [(0.2, 1), (0.5, 1), (0, 0.95)])
 def test_luck_seldom_misleads_the_search(before: float, after: float) -> None:
     found = [search(lambda at_s: after if at_s >= 7 else before, seed) for seed in range(100)]

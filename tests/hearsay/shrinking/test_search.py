@@ -58,7 +58,6 @@ def searched(
         search.record(done, symptom(done.candidate, seen_ns(done.candidate)) if fails else None)
 
 
-@pytest.mark.deep
 def test_the_fault_just_before_the_violation_is_tried_first() -> None:
     search, trials = searched(lambda one: KILL in faults_of(one))
     assert faults_of(trials[0].candidate) == [KILL]
@@ -88,7 +87,6 @@ def test_a_lucky_failure_does_not_become_the_result() -> None:
     assert faults_of(search.best) == [CUT, KILL]
 
 
-@pytest.mark.deep
 def test_the_rate_comes_from_the_last_trials_alone() -> None:
     search, trials = searched(lambda one: KILL in faults_of(one))
     assert search.best is not None
@@ -121,7 +119,6 @@ def test_a_kill_replaces_a_harsher_fault_if_it_suffices(harsh: Fault, kill_rate:
         assert faults_of(search.best) == [KILL if kill_rate else harsh]
 
 
-@pytest.mark.deep
 def test_a_run_that_never_fails_again_has_no_result() -> None:
     search, trials = searched(lambda _: 0)
     assert search.best is None
@@ -142,7 +139,6 @@ def test_the_end_of_the_budget_goes_to_measuring() -> None:
     assert [one[1:3] for one in rest] == [(first.candidate, True)] * MEASUREMENTS
 
 
-@pytest.mark.deep
 @pytest.mark.parametrize("rate", [1, 0.5, 0])
 def test_deterministic_trials_never_repeat_and_the_result_has_failed(rate: float) -> None:
     outcomes: dict[tuple[Candidate, int | None], bool] = {}

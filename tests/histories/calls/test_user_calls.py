@@ -13,7 +13,7 @@ from pathlib import Path
 from typing import Any
 
 import pytest
-from hypothesis import given
+from hypothesis import example, given
 from hypothesis import strategies as st
 from pyarrow import parquet
 
@@ -146,6 +146,7 @@ VALUES = st.recursive(
 
 
 @given(VALUES)
+@example({"$bytes": "ff"})  # A user's map that looks like one of our tags.
 def test_every_value_comes_back_from_the_journal_the_same(value: Any) -> None:
     made = history((Tag(1, value), ok(value)), (Txn("", (Write("x", value),)), ok()))
     _, tagged, answered, written, _ = map(decode_event, map(encode_event, events_of(made)))

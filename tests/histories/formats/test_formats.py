@@ -124,7 +124,6 @@ def test_every_file_may_be_compressed(name: str, tmp_path: Path) -> None:
         read_history(packed, RegisterCodec())
 
 
-@pytest.mark.deep
 def test_archive_that_unpacks_to_a_huge_file_is_refused(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:

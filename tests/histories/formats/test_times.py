@@ -37,7 +37,6 @@ def test_the_order_of_lines_decides_between_equal_times_if_it_means_anything() -
     assert list(times_of(lines, in_order=False).nanos) == [5, 5, 5, 9]
 
 
-@pytest.mark.deep
 @pytest.mark.parametrize(
     ("began", "ended", "unit", "message"),
     [

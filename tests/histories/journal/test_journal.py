@@ -86,7 +86,6 @@ def test_a_journal_cut_anywhere_loses_only_its_last_line(tmp_path: Path) -> None
             assert f"line {complete + 1} is incomplete" in journal.torn
 
 
-@pytest.mark.deep
 def test_a_late_line_is_read_as_carefully_as_an_early_one(tmp_path: Path) -> None:
     path = tmp_path / "journal.jsonl"
     plain = b'{"event":"note","time":1,"text":"so","fault":null}\n' * 3_000

@@ -67,7 +67,6 @@ def test_any_plan_is_legal_and_ends_in_time(
     )
 
 
-@pytest.mark.deep
 def test_the_seed_alone_decides() -> None:
     def sampled(seed: int) -> str:
         return plan(

@@ -178,7 +178,6 @@ def test_a_time_limit_ends_a_wait() -> None:
     assert step == Pending(Nanos(SECOND + 7))
 
 
-@pytest.mark.deep
 @given(interval=st.integers(1_000, SECOND), seed=st.integers(0, 2**64 - 1))
 def test_the_mean_rate_of_stagger_is_the_one_requested(interval: int, seed: int) -> None:
     staggered = Stagger(Nanos(interval), RngState(seed), READS)
@@ -331,7 +330,6 @@ def test_splitmix64_draws_what_the_reference_draws() -> None:
     ]
 
 
-@pytest.mark.deep
 def test_a_long_simulation_is_a_function_of_its_seeds() -> None:
     def simulated() -> list[SimulatedCall]:
         register = WORKLOADS["register"].generator(random.Random(1))

@@ -69,7 +69,6 @@ def played(seed: int, calls: int = 1_000, concurrency: int = 8) -> list[Simulate
     return sorted(done, key=lambda one: one.invoked)
 
 
-@pytest.mark.deep
 @given(seed=st.integers(0, 10_000))
 def test_no_value_is_written_twice_to_a_key(seed: int) -> None:
     calls = [one.call for one in played(seed)]
@@ -139,7 +138,6 @@ def checked(done: list[SimulatedCall]) -> Verdict:
     return combine(checker.check(history, Budget()) for checker in all_checkers(WORKLOAD))
 
 
-@pytest.mark.deep
 @pytest.mark.parametrize("seed", range(3))
 def test_a_correct_store_is_checked_valid(seed: int) -> None:
     assert isinstance(checked(played(seed)), Valid)

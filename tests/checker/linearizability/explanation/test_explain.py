@@ -305,7 +305,6 @@ def test_without_time_left_the_evidence_is_larger_but_true() -> None:
     assert "nothing wrote 1 again" in verdict.anomalies[0].explanation
 
 
-@pytest.mark.deep
 def test_two_holders_are_found_among_many_who_took_turns() -> None:
     lines = []
     for turn in range(200):
@@ -555,7 +554,6 @@ def test_a_stale_text_among_repeated_values_is_shown_with_three_operations() -> 
     assert verdict.anomalies[0].evidence == (0, 602, 603)
 
 
-@pytest.mark.deep
 def test_a_set_is_explained_by_the_operations_on_one_element() -> None:
     calls = [f"add x {n % 12}" for n in range(600)]
     lines = [f"{n}: {call} [{n}, {n + 11}]" for n, call in enumerate(calls)]

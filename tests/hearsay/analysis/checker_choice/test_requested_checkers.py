@@ -124,7 +124,6 @@ def test_every_condition_that_is_offered_is_accepted(workload: str) -> None:
         resolve(RunOptions(seed=1, workload=workload, consistency_model=condition))
 
 
-@pytest.mark.deep
 def test_every_fault_that_is_offered_to_a_users_system_is_accepted() -> None:
     with pytest.raises(BadInput) as refused:
         resolve(RunOptions(seed=1, system="etcd", faults=("?",)))

@@ -31,8 +31,6 @@ from tests.tiers import full_after
 from tests.zoo.catalogue import CATALOGUE
 from tests.zoo.guided_swarm import plan_for_mutant
 
-pytestmark = pytest.mark.deep
-
 NODES = A, B, C = tuple(NodeId(name) for name in "abc")
 
 BEHIND = "it has entries up to 5 of term 2, a up to 9 of term 2"
@@ -188,6 +186,7 @@ def test_removed_nodes_learners_and_lost_disks_are_reported() -> None:
         ],
     ),
 )
+@pytest.mark.deep
 @pytest.mark.usefixtures("zoo")
 def test_a_bug_that_keeps_a_cluster_from_rest_is_explained(bug: str, message: str) -> None:
     for seed in range(40):

@@ -67,6 +67,18 @@ def test_a_follower_that_commits_more_than_its_source_is_to_blame_itself() -> No
     assert not found.nodes
 
 
+def test_a_source_that_had_committed_the_entry_is_not_said_to_lag() -> None:
+    source = [*log(1, 2), Committed(5, 2, 2, 2)]
+    follower = [
+        *log(1),
+        SourceChosen(6, "n0"),
+        Appended(8, 2, 2, 0),
+        Committed(9, 2, 2, None, "n0"),
+    ]
+    found = blame.diagnose_commit(ClusterTraces({"n0": source, "n1": follower}), "n1", 9)
+    assert (found.description, found.rule) == ("", blame.RULE_FOLLOWER_COMMIT)
+
+
 def test_a_source_that_continues_another_log_is_blamed() -> None:
     sent = (Appended(9, 3, 2, 0),)
     assert blame.diagnose_entry(pulling(1, 1, then=sent), "n1", 9).nodes == ("n0",)

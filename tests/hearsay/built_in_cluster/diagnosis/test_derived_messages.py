@@ -4,8 +4,6 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
-import pytest
-
 from hearsay.analysis.diagnosis import messages
 from hearsay.analysis.diagnosis.messages import CLIENTS, Arrow, nearest_messages
 from hearsay.built_in_cluster.adapter.client_log import Attempt
@@ -126,7 +124,6 @@ def test_entries_of_one_instant_are_one_arrow() -> None:
     ]
 
 
-@pytest.mark.deep
 def test_of_too_many_arrows_those_near_a_moment_are_kept() -> None:
     many = [
         Arrow(departed=at, arrived=at, source="n0", target="n1", kind="vote", text="")

@@ -78,7 +78,6 @@ def test_the_background_noise_ends_with_the_healing(noisy: ClusterOptions) -> No
     assert all(successes[-10:])
 
 
-@pytest.mark.deep
 def test_given_option_is_not_drawn_and_changes_nothing_else() -> None:
     for seed in range(50):
         free, fixed = sample_plan(seed, {}), sample_plan(seed, {"concurrency": 3})

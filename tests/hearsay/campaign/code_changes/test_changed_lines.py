@@ -139,7 +139,6 @@ def test_a_live_run_is_not_measured_if_that_could_only_harm(given: dict[str, Any
     assert not LineTracker(runtime).on_start(live.with_options(given))
 
 
-@pytest.mark.deep
 @pytest.mark.parametrize(("digest", "wanted"), [("", lines(7)), ("edited", lines(2, 3, 4, 7))])
 def test_a_resumed_campaign_looks_only_for_the_remaining_lines(
     tmp_path: Path, digest: str, wanted: frozenset[Line]

@@ -124,7 +124,6 @@ def test_no_run_is_repeated_that_the_campaign_could_not_choose(
     assert Night().run(tmp_path, RANDOM, edited) == [Recurrence.OUT_OF_SCOPE]
 
 
-@pytest.mark.deep
 def test_a_listed_run_moves_to_the_front_and_has_the_current_settings(tmp_path: Path) -> None:
     matrix = 'world = "simulated"\nseeds = "1..3"'
     failure, night = last_run(tmp_path, matrix, bug="stale-read")[1], Night()

@@ -211,7 +211,6 @@ def test_the_first_run_loses_the_leader_in_every_way() -> None:
     ]
 
 
-@pytest.mark.deep
 def test_a_variant_with_another_guarantee_is_not_preferred(tmp_path: Path) -> None:
     (choices,) = choices_of(default_spec({"system": system_in(tmp_path)}, 10)[0])
     assert choices.tuning == ("set batch_size",)
@@ -224,7 +223,6 @@ def test_a_system_with_versions_is_upgraded_early_and_often(tmp_path: Path) -> N
     assert sum(any("upgrade" in kind for kind in kinds([task])) for task in tasks) >= 10
 
 
-@pytest.mark.deep
 def test_the_operations_of_a_system_come_early_and_then_meet_other_faults() -> None:
     tasks = random_tasks("etcd", 45, workload="register")
     assert kinds(tasks[:16]) >= {"membership:remove", "compact", "defragment", "snapshot"}
@@ -232,7 +230,6 @@ def test_the_operations_of_a_system_come_early_and_then_meet_other_faults() -> N
     assert kinds(overlapping) >= {"membership:transfer", "compact", "defragment", "snapshot"}
 
 
-@pytest.mark.deep
 @pytest.mark.parametrize(("limit", "counts"), [("", {None, 90}), ("clients_max=8", {None})])
 def test_bursts_get_as_many_clients_as_the_system_accepts(
     tmp_path: Path, limit: str, counts: set[int | None]
@@ -256,7 +253,6 @@ def test_a_file_gives_the_same_runs_and_another_seed_others(tmp_path: Path) -> N
     assert [task.sampled for task in others] != [task.sampled for task in tasks]
 
 
-@pytest.mark.deep
 def test_what_the_user_gives_is_not_varied(tmp_path: Path) -> None:
     fixed = {"faults": "partition", "time": 5, "rate": 7, "workload": "append"}
     tasks = random_tasks(
@@ -273,7 +269,6 @@ def test_what_the_user_gives_is_not_varied(tmp_path: Path) -> None:
     assert values(tasks, "nodes") == {3, 5}, "a single node has no partitions"
 
 
-@pytest.mark.deep
 def test_a_fault_that_needs_more_nodes_than_usual_gets_them(tmp_path: Path) -> None:
     tasks = random_tasks(
         system_in(

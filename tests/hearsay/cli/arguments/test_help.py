@@ -66,7 +66,6 @@ def test_a_group_without_a_command_shows_its_help() -> None:
         assert (done.returncode, done.stdout) == (2, hearsay_here(*path, "-h").stdout)
 
 
-@pytest.mark.deep
 def test_every_option_that_takes_a_time_takes_a_duration() -> None:
     timed = re.compile(r"--(budget|time|timeout|within|from|staleness-max)")
     requested = [(path, one) for path, one in OPTIONS if timed.fullmatch(one.opts[0])]

@@ -115,7 +115,6 @@ def test_an_option_that_no_seed_could_have_is_refused_by_simulate(tmp_path: Path
     assert len(done.stderr.splitlines()) == 1, done.stderr
 
 
-@pytest.mark.deep
 def test_workloads_and_faults_are_listed_a_line_each() -> None:
     listed = hearsay_here("list", "workloads")
     assert [line.split()[0] for line in listed.stdout.splitlines()] == list(workload_names())
@@ -153,7 +152,6 @@ def test_a_workload_says_what_it_finds_and_what_may_be_chosen() -> None:
     assert "'poetry' is not one of register, " in unknown.stderr
 
 
-@pytest.mark.deep
 def test_the_faults_of_a_system_are_listed_with_its_own() -> None:
     system = str(ROOT / "examples" / "faults.py")
     lines = hearsay_here("list", "faults", "--system", system).stdout.splitlines()
@@ -174,7 +172,6 @@ def test_faults_that_need_more_nodes_do_not_work() -> None:
     assert "kill" not in why_not
 
 
-@pytest.mark.deep
 def test_a_kind_of_fault_says_what_it_stands_for() -> None:
     shown = hearsay_here("list", "faults", "kill")
     assert "kill a random minority" in shown.stdout

@@ -17,7 +17,6 @@ from hearsay.options.system_table import SYSTEMS
 from hearsay.planning.system_file import load_system
 
 
-@pytest.mark.deep
 def test_each_system_has_one_line_with_its_options(capsys: pytest.CaptureFixture[str]) -> None:
     show_systems(None, as_json=False)
     lines = capsys.readouterr().out.splitlines()

@@ -110,7 +110,6 @@ def test_json_keeps_its_meaning(capsys: pytest.CaptureFixture[str]) -> None:
     assert json.loads(out) == value
 
 
-@pytest.mark.deep
 def test_every_command_prints_through_the_terminal() -> None:
     # A plain rich Console would interpret the markup that it prints.
     for path in Path(cli.__file__ or "").parent.rglob("*.py"):

@@ -23,7 +23,6 @@ from tests.commands import hearsay_here
 from tests.processes import ROOT
 
 
-@pytest.mark.deep
 @pytest.mark.parametrize("open_report", [True, False])
 def test_only_the_last_report_is_opened_and_only_if_requested(
     tmp_path: Path,

@@ -88,7 +88,6 @@ def name_of(store: Path, seed: int) -> str:
     return f"register/{path.name}"
 
 
-@pytest.mark.deep
 def test_runs_that_failed_are_listed_first_and_can_be_filtered(client: Client, store: Path) -> None:
     run_check(store, finished(store, 3), valid())
     listed = client.get("/").text

@@ -105,7 +105,6 @@ def cluster(faults: list[FaultTime], **limits: Any) -> Cluster:
     return made
 
 
-@pytest.mark.deep
 @pytest.mark.parametrize("election_s", [1, 4, 9])
 @pytest.mark.parametrize("reports_leader", [True, False])
 def test_a_fault_holds_until_the_system_serves_again(
@@ -123,7 +122,6 @@ def test_a_fault_holds_until_the_system_serves_again(
         ]
 
 
-@pytest.mark.deep
 @pytest.mark.parametrize("refused", [Read, Write])
 def test_the_next_fault_waits_for_both_reads_and_writes(refused: type) -> None:
     until_s = 20
@@ -152,7 +150,6 @@ def test_a_slow_failover_is_awaited_even_beyond_the_time_limit(
     assert run.successors()[0] == ("n1" if election_s < 60 else UNSET)
 
 
-@pytest.mark.deep
 def test_a_failover_is_awaited_although_an_overlapping_fault_has_not_begun() -> None:
     faults = [replace(fault, duration=Nanos(5 * SECOND)) for fault in dense()[:2]]
     run = cluster(faults)
@@ -191,7 +188,6 @@ def test_a_fault_that_begins_late_keeps_its_duration() -> None:
     assert (run.lengths_s(), len(run.times(Inject))) == ([8, 8], 2)
 
 
-@pytest.mark.deep
 def test_fixed_faults_do_not_wait_but_their_failovers_are_recorded() -> None:
     for election, successor in ((100 * MS, "n1"), (900 * MS, UNSET)):
         run = cluster(dense(holds=False)[:1])
@@ -200,7 +196,6 @@ def test_fixed_faults_do_not_wait_but_their_failovers_are_recorded() -> None:
         assert (run.lengths_s(), run.successors()) == ([0.5], [successor])
 
 
-@pytest.mark.deep
 @pytest.mark.parametrize("victims", [("n1",), NODES])
 def test_no_failover_is_awaited_if_none_is_needed_or_possible(victims: tuple[str, ...]) -> None:
     run = cluster(dense())
@@ -209,7 +204,6 @@ def test_no_failover_is_awaited_if_none_is_needed_or_possible(victims: tuple[str
     assert set(run.lengths_s()) == {0.5}
 
 
-@pytest.mark.deep
 def test_the_next_fault_waits_for_the_recovery() -> None:
     run = cluster(dense())
     run.victims, run.election = NODES, 3 * SECOND

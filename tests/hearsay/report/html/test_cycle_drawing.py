@@ -120,7 +120,6 @@ def test_anomaly_without_a_cycle_has_no_picture() -> None:
     assert draw_cycle(*_found(LISTS["garbage-read"])) is None
 
 
-@pytest.mark.deep
 def test_of_two_writes_in_either_order_both_cycles_are_drawn(tmp_path: Path) -> None:
     history = parse_history(FRACTURED.partition("3: write z")[0])
     hearsay.check(history, workload="wr", consistency_model="serializable", draw=tmp_path)

@@ -104,7 +104,6 @@ def test_the_heading_says_the_verdict_in_text_and_colour() -> None:
     assert "Memory limit: 2,000,000 states on key k1 were not enough." in page
 
 
-@pytest.mark.deep
 def test_an_invalid_report_draws_the_evidence_before_anything_else() -> None:
     report = invalid_report()
     assert isinstance(report.verdict, Invalid)
@@ -122,7 +121,6 @@ def test_a_valid_report_draws_no_counterexample() -> None:
     assert "<svg" not in render(valid_report())
 
 
-@pytest.mark.deep
 def test_faults_are_listed_with_what_they_became_and_their_evidence() -> None:
     report = valid_report()
     page = render(report)
@@ -131,7 +129,6 @@ def test_faults_are_listed_with_what_they_became_and_their_evidence() -> None:
         assert escape(fault.detail) in page
 
 
-@pytest.mark.deep
 def test_unavailability_is_listed_with_the_fault_it_fell_into() -> None:
     page = render(valid_report())
     section = page[page.index("<h2>Unavailability</h2>") :]
@@ -140,7 +137,6 @@ def test_unavailability_is_listed_with_the_fault_it_fell_into() -> None:
     assert "never waited longer than 500 ms" in render(unknown_report())
 
 
-@pytest.mark.deep
 def test_replay_command_configuration_and_notes_are_shown() -> None:
     report = valid_report()
     page = render(report)
@@ -239,7 +235,6 @@ def test_earliest_violation_comes_first() -> None:
     assert [view.anomaly.kind for view in views] == ["early", "late", "when"]
 
 
-@pytest.mark.deep
 def test_the_harm_and_its_proof_come_before_the_rule() -> None:
     history = parse_history("0: write x 1 [1 s, 2 s]\n1: read x -> nil [3 s, 4 s]")
     rule = Anomaly("election safety", "two led", severity=Severity.RAFT_PROPERTY, at=1)
@@ -328,7 +323,6 @@ def test_timelines_of_nodes_are_moved_to_the_clock_of_the_run_and_cut_to_it() ->
     assert unpacked(n1["terms"]["at"]) == []
 
 
-@pytest.mark.deep
 def test_only_the_leaders_on_the_timeline_are_counted() -> None:
     report = valid_report()
     begin, end = run_span_ns(report)

@@ -118,7 +118,6 @@ def test_operations_of_one_client_never_overlap() -> None:
         busy_until[client] = op.invoked if op.completed == FOREVER else op.completed
 
 
-@pytest.mark.deep
 def test_columns_are_of_one_length_and_texts_occur_once() -> None:
     history = synthetic_history()
     table = ops_payload(
@@ -133,7 +132,6 @@ def test_columns_are_of_one_length_and_texts_occur_once() -> None:
     assert (routes[6], texts[routes[7]]) == (UNKNOWN, "way")
 
 
-@pytest.mark.deep
 def test_columns_say_what_the_history_says() -> None:
     history = synthetic_history()
     table = ops_payload(sample_of(history, history.columns(), frozenset()), frozenset(), {}, {})

@@ -146,7 +146,6 @@ def test_a_single_job_begins_no_trial_that_would_overrun_the_limit(store: RunSto
     assert (found.end_reason, found.total.completed) == ("its --budget was spent", 0)
 
 
-@pytest.mark.deep
 def test_trials_that_a_killed_shrinking_has_left_are_removed(store: RunStore) -> None:
     (store.root / ".hearsay-trials-old" / "3").mkdir(parents=True)
     shrunk(store, 1)
@@ -188,7 +187,6 @@ def test_another_signature_is_no_failure(
     assert (found.best, found.total.passes) == (None, 2)
 
 
-@pytest.mark.deep
 @pytest.mark.parametrize(
     ("declared", "fault", "kinds", "sizes"),
     [

@@ -31,7 +31,6 @@ def test_correct_nodes_pass_and_a_stored_run_can_be_run_again(seed: int, tmp_pat
     assert list(lines(simulate(stored))) == list(lines(last))
 
 
-@pytest.mark.deep
 @pytest.mark.parametrize("explorer", EXPLORERS)
 @pytest.mark.parametrize("nodes", [1, 2, 3])
 def test_a_seed_chooses_only_faults_that_are_possible_with_the_given_nodes(

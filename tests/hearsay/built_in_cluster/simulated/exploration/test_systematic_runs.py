@@ -73,7 +73,6 @@ def test_a_scenario_with_sick_nodes_survives_the_users_options(given: dict[str, 
     assert isinstance(simulate(plan).verdict(Budget()), Invalid)
 
 
-@pytest.mark.deep
 def test_consecutive_seeds_go_through_all_workloads_and_their_options() -> None:
     runs = [explorer_of("workloads")(seed, {}).options for seed in range(len(WORKLOAD_CASES))]
     assert {run.workload for run in runs} == set(WORKLOADS)
@@ -91,7 +90,6 @@ def test_a_workload_that_lease_reads_rule_out_takes_its_options_along() -> None:
     assert "refused-percent" not in options.workload_options
 
 
-@pytest.mark.deep
 def test_some_random_runs_have_large_entries_and_some_have_long_links() -> None:
     clusters = [explorer_of("random")(seed, {}).simulation for seed in range(40)]
     assert any(cluster.padding_bytes for cluster in clusters)

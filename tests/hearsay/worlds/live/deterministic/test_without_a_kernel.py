@@ -135,7 +135,6 @@ def test_an_object_that_the_machine_cannot_import_is_refused() -> None:
             hearsay.run(system, deterministic=True)
 
 
-@pytest.mark.deep
 def test_only_deterministic_campaigns_vary_the_machine(monkeypatch: pytest.MonkeyPatch) -> None:
     pretend_a_kernel()
     monkeypatch.setattr(machine, "_available_memory_bytes", lambda: 1 << 40)
