@@ -118,6 +118,8 @@ def test_a_stable_latency_lasts_from_the_first_proof_to_the_last_miss() -> None:
         0: read s -> [1, 3] [0.3 s, 0.4 s]
         0: read s -> [2, 3] [0.71 s, 0.8 s]
         0: read s -> [1, 2, 3] [0.9 s, 1 s]
+        0: read s: failed (no) [2 s, 3 s]
+        0: contains s 1 -> true [4 s, 5 s]
     """)
     # 1 takes 700 ms, 2 takes 100 ms, 3 is never missed, and 4 is lost.
     assert [metric.value for metric in stable_latencies(history)] == [100, 700, 700, 700]

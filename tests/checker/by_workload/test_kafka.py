@@ -10,9 +10,9 @@ from hearsay.checker.by_workload.kafka import KafkaChecker
 from hearsay.checker.by_workload.log import LogChecker
 from hearsay.checker.interface.base import Budget
 from hearsay.checker.verdicts.verdict import Inconclusive, Invalid, Valid, Verdict
-from hearsay.histories.calls.call import Ok, Poll, Send, Txn
+from hearsay.histories.calls.call import Failed, Ok, Poll, Send, Txn
 from hearsay.histories.history import History
-from hearsay.histories.op import Op
+from hearsay.histories.op import Op, replace_fields
 from hearsay.histories.text.notation_parser import parse_history
 from tests.ops import op_of
 
@@ -109,6 +109,32 @@ def test_write_cycles_are_wrong_only_where_transactions_are_atomic() -> None:
     assert [anomaly.kind for anomaly in verdict.anomalies] == ["G0"]
     assert [(step.earlier, step.later) for step in verdict.anomalies[0].cycle] == [(0, 1), (1, 0)]
     assert LogChecker().check(parse_history(WRITE_CYCLE), Budget()) == verdict
+
+
+@pytest.mark.parametrize(
+    ("send", "kinds"),
+    [
+        ("1: txn { send x 7 } -> 0 [0, 1]", ["lost-write"]),  # It does not count as polled.
+        ("1: txn { send x 7 }: unknown (lost) [0, ?]", []),  # It need not have committed.
+        ("1: txn { send x 7 }: failed (no) [0, 1]", []),  # No committed transaction has read it.
+        ("", ["unexpected-message"]),
+    ],
+)
+def test_a_failed_transaction_may_poll_only_a_message_that_somebody_sent(
+    send: str, kinds: list[str]
+) -> None:
+    *ops, aborted = parse_history(f"""
+        {send}
+        0: txn {{ send x 8 }} -> 1       [2, 3]
+        0: txn {{ poll x 1 }} -> [1, 8]  [4, 5]
+        2: txn {{ poll x }}: failed (no) [6, 7]""").ops
+    polled_7 = replace_fields(aborted, outcome=Failed("no", partial=((0, 7),)))
+
+    verdict = KafkaChecker().check(History.of([*ops, polled_7]), Budget())
+
+    anomalies = verdict.anomalies if isinstance(verdict, Invalid) else ()
+    assert [anomaly.kind for anomaly in anomalies] == kinds
+    assert all(aborted.index in anomaly.evidence for anomaly in anomalies)
 
 
 def test_a_log_that_nobody_polls_is_not_valid() -> None:

@@ -13,7 +13,7 @@ from hearsay.base.units import Nanos
 from hearsay.checker.by_workload.bank import BankChecker
 from hearsay.checker.by_workload.counter import CounterChecker
 from hearsay.checker.by_workload.sets import SetFullChecker
-from hearsay.checker.by_workload.total_queue import TotalQueueChecker
+from hearsay.checker.by_workload.total_queue import TotalQueueChecker, failed_dequeue_warnings
 from hearsay.checker.interface.base import Budget, Checker
 from hearsay.checker.verdicts.verdict import Inconclusive, Invalid, Valid, Verdict
 from hearsay.histories.calls.call import Add, Call, Dequeue, Enqueue, Increment, Ok, Read
@@ -348,6 +348,39 @@ def test_a_run_that_drains_no_queue_cannot_vouch_for_what_is_inside(
     begun = "0: enqueue q 1 [0, 1]\n0: enqueue q 2 [2, 3]\n0: dequeue q -> 1 [4, 5]"
     run = replace(parse_history(f"{begun}\n0: {last}"), last_reads_from=Nanos(6))
     assert isinstance(TotalQueueChecker().check(run, Budget()), expected)
+
+
+@pytest.mark.parametrize(
+    ("dequeues", "is_warned"),
+    [
+        ("0: dequeue q -> 1 [0, 1]\n0: dequeue q: failed (empty) [6, 7]", True),
+        ("0: dequeue q: failed (no leader) [0, 1]\n0: dequeue q -> 1 [6, 7]", False),
+        ("0: dequeue q: nothing [0, 1]\n0: dequeue q: failed (no leader) [6, 7]", False),
+    ],
+)
+def test_a_client_is_suspected_if_a_final_dequeue_failed_and_none_found_the_queue_empty(
+    dequeues: str, *, is_warned: bool
+) -> None:
+    run = replace(parse_history(dequeues), last_reads_from=Nanos(6))
+    assert any(failed_dequeue_warnings(run)) == is_warned
+
+
+def test_only_a_strict_checker_vouches_for_freshness_or_single_delivery() -> None:
+    assert "stale" in STRICT["set-full"].guarantee
+    assert "stale" not in SetFullChecker().guarantee
+    assert "doubled" in STRICT["total-queue"].guarantee
+    assert "doubled" not in TotalQueueChecker().guarantee
+
+
+def test_a_large_bank_shows_only_the_balances_that_changed() -> None:
+    read = "txn { " + "; ".join(f"read a{number}" for number in range(20)) + " }"
+    others = " | 1" * 19
+    verdict = checked("bank", f"0: {read} -> 5{others} [0, 1]\n0: {read} -> 4{others} [2, 3]")
+    assert isinstance(verdict, Invalid)
+    assert verdict.anomalies[0].details == (
+        "in the last correct snapshot: a0 5",
+        "changed since: a0 4",
+    )
 
 
 def test_the_wrong_snapshot_of_a_bank_is_shown_beside_the_last_right_one() -> None:

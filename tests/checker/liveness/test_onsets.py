@@ -148,6 +148,20 @@ def test_a_node_that_fell_silent_only_later_does_not_date_a_failed_recovery() ->
     assert anomaly.headline.startswith("some calls began to fail at 20.000 s")
 
 
+def test_the_node_that_fell_silent_first_dates_a_failed_recovery_of_several() -> None:
+    # n1 fails from 10 s on, and n0 from 48 s on.
+    history = replace(run(), ops=(*run("n1").ops[:144], *run("x").ops[144:]))
+    late = Anomaly("never recovers", "e", since=20 * SECOND, at=58 * SECOND, nodes=("n0", "n1"))
+    verdict = with_onsets(Invalid((late,)), history)
+    assert isinstance(verdict, Invalid)
+    assert verdict.anomalies[0].headline.startswith("calls to n1 began to fail at 10.200 s")
+
+
+def test_an_onset_without_a_fault_is_shown_with_the_three_seconds_after_it() -> None:
+    anomaly = shown("stall", run("x", since_s=20))
+    assert anomaly.span == AnomalySpan(20 * SECOND, 20 * SECOND, 23 * SECOND)
+
+
 def test_a_silent_node_is_shown_from_its_first_failed_call() -> None:
     headline = shown("no-final-answer", run("n1")).headline
     assert headline.startswith("calls to n1 began to fail at 10.200 s")

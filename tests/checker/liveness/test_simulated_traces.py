@@ -246,6 +246,15 @@ def test_entry_that_a_leader_appends_is_committed_everywhere() -> None:
     assert kinds(narrative, ()) == set()
 
 
+def test_a_commit_of_a_later_entry_counts_as_well() -> None:
+    narrative = quiet()
+    for index, at in ((1, 300), (2, 400)):
+        narrative["n0"].append(Appended(at=at, index=index, term=1, digest=0))
+        for events in narrative.values():
+            events.append(Committed(at=at + 10, index=index, term=1, leader_term=None))
+    assert kinds(narrative, ()) == set()
+
+
 def test_a_commit_counts_although_the_node_learns_less_after_a_restart() -> None:
     narrative = quiet()
     narrative["n0"].append(Appended(at=300, index=2, term=1, digest=0))

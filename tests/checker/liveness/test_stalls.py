@@ -102,6 +102,7 @@ def slow_injection(kind: str) -> Sequence[ClusterEvent]:
         (fault("partition:halves", "n0", cuts=ISOLATED), 6),
         (fault("partition:one-way", "n0", cuts="10 20"), 6),
         (fault("membership:transfer", "n1"), 6),
+        ([*fault("membership:transfer", "n1"), *fault("kill", "n0", number=1)], 6),  # n1 counts.
         (fault("kill", "n0", "n2"), 0),
         (fault("kill", "n0", "n2", span=(2, 7)), 2),
         (fault("partition:sieve", cuts="01 12 20"), 0),

@@ -10,6 +10,7 @@ from hearsay.checker.interface.errors import UnknownCall
 from hearsay.checker.interface.model import Choice, Inconsistent, Model
 from hearsay.checker.linearizability.check import check
 from hearsay.checker.models.catalogue import MODELS
+from hearsay.checker.models.counter import Counter
 from hearsay.checker.verdicts.verdict import Invalid, Valid
 from hearsay.histories.calls.call import (
     Acquire,
@@ -30,6 +31,7 @@ from hearsay.histories.calls.call import (
     Txn,
     Write,
 )
+from hearsay.histories.history import History
 from hearsay.histories.text.notation_parser import parse_history
 
 Script = Sequence[tuple[Call, tuple[object, ...]]]
@@ -140,6 +142,83 @@ def test_a_users_nondeterministic_model_is_searched_like_any_other() -> None:
     assert isinstance(check(parse_history(lost), LossyRegister()), Valid)
     found_again = f"{lost}\n0: read x -> 1 [5, 6]"
     assert isinstance(check(parse_history(found_again), LossyRegister()), Invalid)
+
+
+def one_after_another(calls: str) -> History:
+    lines = (f"0: {call} [{2 * n}, {2 * n + 1}]" for n, call in enumerate(calls.split(" / ")))
+    return parse_history("\n".join(lines))
+
+
+@pytest.mark.parametrize(
+    ("name", "initial", "calls", "is_legal"),
+    [
+        ("counter", None, "read c -> nil / increment c 1 -> 1", True),
+        ("counter", None, "increment c 1 / read c -> true", False),
+        ("counter", None, "increment c 1 -> nil / read c -> 1", True),
+        ("counter", None, "increment c 1 -> nil / read c -> nil", False),
+        ("list-append", None, "read l -> nil", True),
+        ("set", None, "add s 1 / read s -> 1", False),
+        ("reentrant-mutex", None, "release m 1", False),
+        ("fenced-mutex", None, 'acquire m 1 -> "token"', False),
+        ("semaphore", None, "acquire m 1 / acquire m 2", False),
+        ("kv", "a", 'append x "b" / read x -> "ab"', True),
+        ("kv", None, 'read x -> nil / cas x nil -> "a": swapped / read x -> "a"', True),
+        ("kv", "a", 'cas x "b" -> "c": mismatch / read x -> "a"', True),
+        ("kv", "a", 'cas x "a" -> "c": mismatch', False),
+        ("register", 1, "cas x 2 -> 3: mismatch / read x -> 1", True),
+        ("register", 1, "cas x 1 -> 3: mismatch", False),
+        ("key-value-store", None, "txn { read x; read y } -> [] | nil", True),
+        ("key-value-store", None, "txn { read x; read y } -> [] | 1", False),
+        ("key-value-store", None, "txn { append x 1; read x } -> []", False),
+        ("key-value-store", None, "txn { write x 1; append x 2; read x } -> [2]", True),
+        (
+            "key-value-store",
+            None,
+            "txn { append x 1; append x 2; append x 3; read x } -> [1, 2, 3]",
+            True,
+        ),
+    ],
+)
+def test_a_model_and_its_checker_agree_on_empty_and_odd_answers(
+    name: str, initial: Scalar, calls: str, *, is_legal: bool
+) -> None:
+    history = one_after_another(calls)
+    script = [(op.call, op.outcome.values) for op in history.ops if isinstance(op.outcome, Ok)]
+    assert (first_refusal(name, initial, script) is None) == is_legal
+    assert isinstance(check(history, MODELS[name](initial)), Invalid) != is_legal
+
+
+@pytest.mark.parametrize(("answer", "effect"), [(5, (5, 2)), (True, None)])
+def test_a_counter_tells_the_compiled_search_only_sums_that_are_integers(
+    answer: Scalar, effect: tuple[int | None, int] | None
+) -> None:
+    assert Counter().adds(Increment("c", 2), Ok(answer)) == effect
+
+
+def test_a_compare_and_set_without_an_answer_may_change_a_text() -> None:
+    history = parse_history('0: cas x "a" -> "b": unknown [0, ?]\n1: read x -> "b" [1, 2]')
+    assert isinstance(check(history, MODELS["kv"]("a")), Valid)
+
+
+@pytest.mark.parametrize(("name", "initial"), [("queue", 1), ("counter", "1"), ("semaphore", 1.5)])
+def test_a_model_rejects_an_initial_value_that_it_cannot_have(name: str, initial: Scalar) -> None:
+    with pytest.raises(ValueError, match=r"initial value|positive integer"):
+        MODELS[name](initial)
+
+
+@pytest.mark.parametrize(
+    ("name", "call"),
+    [
+        ("mutex", Acquire("m", 1, 2)),
+        ("semaphore", Read("x")),
+        ("unique-ids", Read("x")),
+        ("multi-register", Read("x")),
+        ("multi-register", Txn("", (Write("x", 1), Append("y", 1)))),
+    ],
+)
+def test_a_model_takes_no_step_that_it_does_not_know(name: str, call: Call) -> None:
+    with pytest.raises(UnknownCall):
+        first_refusal(name, None, [(call, ())])
 
 
 def test_a_call_that_the_model_does_not_know_is_an_error_of_whoever_asks() -> None:

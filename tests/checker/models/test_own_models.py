@@ -5,11 +5,12 @@ from __future__ import annotations
 import random
 import sys
 import threading
-from collections import deque
+from collections import OrderedDict, deque
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass, field
 from itertools import count, permutations
 from pathlib import Path
+from types import SimpleNamespace
 from typing import Any
 
 import pytest
@@ -378,6 +379,7 @@ BUGS: dict[str, dict[str, Callable[..., Any]]] = {
     "raised KeyError": {"apply": lambda _, state, __: (state, 2), "describe": _fails},
     "raised SystemExit": {"apply": lambda *_: sys.exit(0)},
     "returned None for count, not a pair": {"apply": lambda *_: None},
+    "for count, not a pair": {"apply": lambda *_: (1, 2, 3)},
     "returned None for count, not a state": {"step": lambda *_: None},
     "cannot be recorded": {"apply": lambda _, state, __: (state, object())},
     "a state cannot hold a lock": {"apply": lambda *_: (threading.Lock(), 1)},
@@ -461,6 +463,81 @@ def test_a_copy_of_a_state_shares_parts_only_where_the_state_does(is_shared: boo
     copied["all"][0][0].add(2)
     assert job == [{1}]
     assert copied == {"all": ([{1, 2}],), "held": [[{1, 2} if is_shared else {1}]]}
+
+
+@pytest.mark.parametrize("holder", [Desk, SimpleNamespace])
+def test_a_copy_of_a_state_shares_no_object_with_it(holder: Callable[..., Any]) -> None:
+    state = [holder(jobs=deque("a"))]
+    Snapshot(state, ordered=True).copy()[0].jobs.clear()
+    assert state[0].jobs == deque("a")
+
+
+@pytest.mark.parametrize(
+    ("one", "other"),
+    [
+        (True, 1),
+        (1.0, 1),
+        (Desk(deque("a")), Desk(deque("b"))),
+        (SimpleNamespace(job="a"), SimpleNamespace(job="b")),
+        (OrderedDict(a=1, b=2), OrderedDict(b=2, a=1)),
+    ],
+)
+def test_states_that_a_model_can_tell_apart_are_not_equal(one: object, other: object) -> None:
+    assert Snapshot(one, ordered=False) == Snapshot(one, ordered=False)
+    assert Snapshot(one, ordered=False) != Snapshot(other, ordered=False)
+
+
+class JobsInNestedDict(Model[Any]):
+    initial: Any = [{}]
+
+    def apply(self, state: Any, call: Call) -> tuple[Any, object]:
+        jobs, answer = JobsInDict().apply(state[0], call)
+        return [jobs], answer
+
+
+@pytest.mark.parametrize("model", [JobsInDict, JobsInNestedDict])
+@pytest.mark.parametrize("first", ["a", "b"])
+def test_a_model_may_depend_on_the_order_of_a_dict(model: type[Model[Any]], first: str) -> None:
+    # The two submissions overlap, so either job may be taken first.
+    a, b, take = serial((Submit("a"), True), (Submit("b"), True), (Take(), first)).ops
+    history = History.of([replace_fields(a, process=1, completed=b.completed), b, take])
+    assert isinstance(check(history, model()), Valid)
+
+
+@pytest.mark.parametrize("kept", [0, 1, 2])
+def test_a_second_choice_keeps_every_state_of_the_first(kept: int) -> None:
+    history = serial((Submit("a"), True), (Submit("b"), True), (Count(), kept))
+    assert isinstance(check(history, LossyJobs()), Valid)
+
+
+def test_a_call_that_observes_only_may_be_right_or_wrong() -> None:
+    for answer, kind in ((1, Valid), (2, Invalid)):
+        history = serial((Submit("a"), True), (Count(), answer))
+        assert isinstance(check(history, JobsInObject()), kind)
+
+
+def test_apply_may_refuse_a_call() -> None:
+    model = type("Closed", (Model,), {"initial": 0, "apply": lambda *_: Inconsistent("closed")})()
+    assert isinstance(check(serial((Count(), 1)), model), Invalid)
+
+
+@pytest.mark.parametrize(
+    ("initial", "method"),
+    [(0, {"apply": lambda *_: (None, 1)}), (None, {"step": lambda *_: None})],
+)
+def test_none_is_a_state_if_it_cannot_be_a_forgotten_return(
+    initial: object, method: dict[str, object]
+) -> None:
+    model = type("Mine", (Model,), {"initial": initial, **method})()
+    assert isinstance(check(serial((Count(), 1)), model), Valid)
+
+
+@pytest.mark.parametrize("kind", [Cell, Cells])
+def test_an_initial_dict_is_no_map_by_key_if_the_states_are_dicts(kind: type[Cell]) -> None:
+    model = kind()
+    model.initial = {}
+    begun = with_initial_states(serial((Read("x"), {"x": 5})), model, freeze({"x": 5}))
+    assert isinstance(check(begun, model), Valid)
 
 
 def test_the_compiled_search_also_names_the_answer_that_the_model_allows() -> None:

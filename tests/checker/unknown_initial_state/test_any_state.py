@@ -5,14 +5,20 @@ from __future__ import annotations
 from collections.abc import Callable
 from pathlib import Path
 
+import pytest
+
 from hearsay.analysis.checks import run_checker
 from hearsay.checker.by_workload.bank import BankChecker
+from hearsay.checker.by_workload.causal import CausalChecker
 from hearsay.checker.by_workload.monotonic import MonotonicChecker
 from hearsay.checker.by_workload.total_queue import TotalQueueChecker
 from hearsay.checker.interface.base import Budget, Checker, no_deadline
+from hearsay.checker.linearizability.check import LinearizabilityChecker
 from hearsay.checker.linearizability.weaker.conditions import Condition, WeakerChecker
+from hearsay.checker.models.locks import ReentrantMutex
 from hearsay.checker.models.register import CasRegister
 from hearsay.checker.transactions.checker import TransactionChecker
+from hearsay.checker.unknown_initial_state import any_state
 from hearsay.checker.unknown_initial_state.any_state import AnyInitialStateChecker
 from hearsay.checker.verdicts.verdict import Anomaly, Inconclusive, Invalid, Valid, Verdict
 from hearsay.histories.history import History
@@ -24,12 +30,14 @@ from tests.golden_files import GoldenFiles
 
 
 def from_any_state(checker: Checker, functions: str) -> Callable[[History], Verdict]:
-    any_state = AnyInitialStateChecker(checker, frozenset(functions.split()), run_checker)
-    return lambda history: any_state.check(history, Budget())
+    wrapped = AnyInitialStateChecker(checker, frozenset(functions.split()), run_checker)
+    return lambda history: wrapped.check(history, Budget())
 
 
 CHECKS: Checks = {
     "bank of 10": from_any_state(BankChecker(total=10), "transfer txn read"),
+    "causal": from_any_state(CausalChecker(), "read write"),
+    "reentrant lock": from_any_state(LinearizabilityChecker(ReentrantMutex()), "acquire release"),
     "monotonic": from_any_state(MonotonicChecker(), "increment read"),
     "queue": from_any_state(all_checkers(workload("queue"))[0], "enqueue dequeue"),
     "total-queue": from_any_state(TotalQueueChecker(), "enqueue dequeue"),
@@ -86,6 +94,18 @@ def test_the_first_proof_stands_once_every_combination_is_refuted() -> None:
 def test_only_the_anomalies_that_no_state_avoids_are_reported() -> None:
     assert search(lambda *_: Invalid((ON_X, ON_Z), "2 found")) == Invalid((ON_Z,))
     assert search(lambda *_: Invalid((ON_Z,), "1 found")) == Invalid((ON_Z,), "1 found")
+
+
+def test_nothing_is_proved_if_there_are_too_many_combinations(
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
+    monkeypatch.setattr(any_state, "_COMBINATIONS_MAX", 2)
+    assert isinstance(search(lambda *_: Invalid((ON_BOTH,))), Inconclusive)
+
+
+def test_an_unavoidable_anomaly_hides_no_other() -> None:
+    also_on_z = Anomaly("other", "op 3", evidence=(3,))
+    assert search(lambda *_: Invalid((ON_Z, also_on_z))) == Invalid((ON_Z, also_on_z))
 
 
 def test_an_anomaly_without_evidence_may_rest_on_any_key() -> None:

@@ -68,6 +68,10 @@ def test_a_node_may_be_healthy_only_if_hearsay_affected_all_its_failed_calls() -
     assert of_failed_recovery(client_not_ready(0), client_not_ready(1), required=2) is not None
 
 
+def test_the_trouble_of_a_client_and_that_of_a_node_add_up() -> None:
+    assert of_failed_recovery(overload("n1"), client_not_ready(2), serving=0) is not None
+
+
 def test_a_failure_without_any_calls_is_not_blamed_on_hearsay() -> None:
     failure = NotRecovered(time=Nanos(9), since=Nanos(2), ops=())
     assert Blame([overload()]).of_failed_recovery(failure) is None

@@ -26,6 +26,7 @@ from hearsay.histories.history import History
 from hearsay.histories.op import FOREVER, Op, ProcessId
 from hearsay.system_under_test.programs.program_pool import ProgramError
 from tests.commands import hearsay_here
+from tests.ops import op_of
 from tests.processes import ROOT, TIMEOUT_S, eventually, wait_until_dead
 
 RUN, FINAL = RunProgram("a", 7), RunFinalProgram(8)
@@ -58,6 +59,7 @@ def test_valid_verdict_counts_the_assertions_and_tolerates_a_program_that_timed_
     verdict = verdict_of((RUN, ended(held=2)), (RUN, TIMED_OUT), (FINAL, ended()))
     assert isinstance(verdict, Valid)
     assert verdict.holds == "3 assertions held in 2 runs of your test programs"
+    assert verdict.observed.left_out == (("runs without a result", 1),)
 
 
 @pytest.mark.parametrize(("status", "end"), [(1, "exit code 1"), (-11, "signal 11")])
@@ -84,6 +86,11 @@ def test_run_that_left_something_unchecked_is_inconclusive(
     verdict = verdict_of(*runs)
     assert isinstance(verdict, Inconclusive)
     assert verdict.cause is cause
+
+
+def test_no_final_program_need_run_if_the_system_has_none() -> None:
+    history = History.of([op_of(0, 0, RUN, ended(), (0, 1))])
+    assert isinstance(ProgramsChecker(has_final=False).check(history, Budget()), Valid)
 
 
 def asserting(*, condition: bool) -> str:
