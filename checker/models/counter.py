@@ -11,7 +11,7 @@ from hearsay.histories.text.notation import describe_value
 class Counter(Model[int]):
     """An integer counter with increments and reads.
 
-    1. An increment adds to the sum, and returns the sum afterwards or nothing.
+    1. An increment adds to the sum, and returns the sum afterwards, or None, or nothing.
     2. A read returns the sum.  It may return None instead of 0 (the key may be absent).
     """
 
@@ -27,7 +27,7 @@ class Counter(Model[int]):
         if outcome is None or not outcome.values:
             return after
         answered = _answered_value(call, outcome)
-        if type(answered) is int and answered == after:
+        if answered is None or (type(answered) is int and answered == after):
             return after
         return Inconsistent(f"the sum was {after}, but the answer was {describe_value(answered)}")
 
