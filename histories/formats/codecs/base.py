@@ -51,15 +51,18 @@ ANSWERED_FALSE: Final = LeftOut("calls that answered false, taken as failed")
 READS: Final = ("read", "get")
 DELETES: Final = ("delete", "del")
 
-_NOT_FOUND: Final = re.compile(r"does[ _-]?not[ _-]?exist|not[ _-]?found", re.IGNORECASE)
+_CLAUSE: Final = "(^|[:=] ?)(err(or)? |not found )?"
+_ABSENT: Final = "(does ?not ?exist|not ?found|no ?node)"  # ZooKeeper calls its keys nodes.
 _NO_KEY: Final = re.compile(
-    # After another word it is another kind of key, as in "signing key not found".
-    rf"(?<![a-z] )(the )?key[ _-]?({_NOT_FOUND.pattern})"
-    r"|no[ _-]?such[ _-]?key"
-    r"|^no[ _-]?node\b"  # ZooKeeper
-    r"|^20$|code=20\b",  # Maelstrom
-    re.IGNORECASE,
+    # A clause begins by saying so of the key, and not of a "signing key": "store: key not found".
+    rf"{_CLAUSE}((the )?(specified )?(key ?)+{_ABSENT}|no ?such ?key)\b"
+    # The error ends with the key: "not found: key", but not "not found: key server".
+    rf"|{_CLAUSE}(no ?key|{_ABSENT}:?( for)?( key)+)$"
+    # It names nothing, unlike "not found leader", "leader: not found" or "no node available".
+    rf"|^(err |404 )?{_ABSENT}:?$"
 )
+"""Matches the errors that say that a key is absent, in the form of ``_plain_words``."""
+_MAELSTROM_NO_KEY: Final = re.compile(r"20( |$)|[^:]*\bcode=20\b")
 
 
 class KeyNames:
@@ -216,14 +219,16 @@ def finds_no_key(completion: HistoryEntry, key: str) -> bool:
     """Return whether a call did not end "ok", with an error that says that ``key`` is absent."""
     if completion.type == "ok":
         return False
-    if _NO_KEY.search(completion.error):
-        return True
-    if not _NOT_FOUND.match(completion.error):
-        return False
+    error = completion.error
+    return bool(_MAELSTROM_NO_KEY.match(error) or _NO_KEY.search(_plain_words(error, key)))
 
-    # The words after a colon say what is missing, and "not found: leader" is not about the key.
-    subject = completion.error.partition(":")[2].strip(" \"'")
-    return subject in ("", key) or re.search(r"\bkey\b", subject) is not None
+
+def _plain_words(error: str, key: str) -> str:
+    """Return "not found: key" for 'NotFound: "/k7"', if ``key`` is "k7"."""
+    if key:
+        error = re.sub(rf"(?<![\w-]){re.escape(key)}(?![\w-])", "key", error)
+    words = re.sub("(?<=[a-z])(?=[A-Z])", " ", error).lower()
+    return re.sub("[^a-z0-9:=]+", " ", words).strip()
 
 
 def decoded_ok(call: Call, *values: Value) -> tuple[Decoded]:

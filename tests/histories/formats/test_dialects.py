@@ -307,9 +307,6 @@ def test_a_put_with_a_vague_error_may_have_taken_effect(
         ("ErrNoKey", "invalid"),
         ("store: key k7 not found", "invalid"),
         ('key "a: b" not found', "invalid"),
-        ("not found", "invalid"),
-        ("not found: x", "invalid"),
-        ("NotFound: the key has no value", "invalid"),
         ("not found: leader", "valid"),
         ("leader not found", "valid"),
         ("leader: not found", "valid"),
@@ -327,6 +324,34 @@ def test_only_an_error_about_the_key_answers_a_get(tmp_path: Path, error: str, w
     ]
     (path := tmp_path / "history.json").write_text(json.dumps(records))
     assert check(path, model="register").word == word
+
+
+ABOUT_THE_KEY = (
+    *(":not-found", ":key-does-not-exist", ":no-node", '"ErrNoKey"', '"NoSuchKey"', "20"),
+    *('[:key-does-not-exist "any text"]', '[:not-found "Key not found"]', '[20 "not found"]'),
+    *("{:type :error :code 20}", '"404 Not Found"', '"not found: /x"', '"key x not found"'),
+    *('"The specified key does not exist."', '"KeeperErrorCode = NoNode for /x"'),
+)
+ABOUT_SOMETHING_ELSE = (
+    *("[:not-found :leader]", ":no-node-available", ":signing-key-not-found", "200"),
+    *('"not found: region for key x"', '"not found: key server"', '"ShardKeyNotFound"'),
+    *('"no such keyspace: jepsen"', '"rpc error: code=20 desc=throttled"', '"leader: not found"'),
+)
+
+
+@pytest.mark.parametrize("error", [*ABOUT_THE_KEY, *ABOUT_SOMETHING_ELSE])
+def test_a_failed_read_finds_its_key_absent_only_if_its_error_is_about_that_key(
+    tmp_path: Path, error: str
+) -> None:
+    (path := tmp_path / "history.edn").write_text(f"""
+        {{:process 0 :type :invoke :f :write :key "x" :value 1}}
+        {{:process 0 :type :ok :f :write :key "x" :value 1}}
+        {{:process 0 :type :invoke :f :read :key "x" :value nil}}
+        {{:process 0 :type :fail :f :read :key "x" :value nil :error {error}}}
+        {{:process 0 :type :invoke :f :read :key "x" :value nil}}
+        {{:process 0 :type :ok :f :read :key "x" :value 1}}""")
+    word = check(path, model="register", nil_reads="absent").word
+    assert word == ("invalid" if error in ABOUT_THE_KEY else "valid")
 
 
 @pytest.mark.parametrize(("taken", "word"), [("[1 2]", "valid"), ("[1]", "invalid")])
