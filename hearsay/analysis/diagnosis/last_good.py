@@ -60,8 +60,8 @@ class NeverArrived:
         first_bad: Its first read after the write.
         unseen_tail: The acknowledged writes after the newest one that the node ever returned; empty
             if they are only a few.
-        last_arrival_ns: The end of the last read that found more than the read before it, or else
-            0.  Where writes show only after a delay, this is later than the first unseen one.
+        last_arrival_ns: The end of the first answer that shows that newest write, or else 0.  The
+            node may have been catching up until then.
     """
 
     write: Op
@@ -241,7 +241,7 @@ def _never_arrived(
         last_good_ns=max(older, default=0),
         first_bad=next(reads_after_write, read),
         unseen_tail=_unseen_tail(writes, answers),
-        last_arrival_ns=_last_arrival_ns(answers),
+        last_arrival_ns=_last_arrival_ns(writes, answers),
     )
 
 
@@ -261,20 +261,17 @@ def _unseen_tail(writes: Sequence[_Written], answers: Sequence[_Answer]) -> Sequ
     return tail if len(tail) >= _UNSEEN_WRITES_MIN else ()
 
 
-def _last_arrival_ns(answers: Sequence[_Answer]) -> int:
-    """Return the end of the last read that found more values in its key than before; or else 0."""
-    previous_by_key: dict[str, _Answer] = {}
-    # Only the earlier of two reads proves that a write was still on its way.  If a key is read at
-    # 2 s, and again by the final reads, whatever it has gained may have arrived at 2.1 s.
-    last_missing_ns = last_arrival_ns = 0
-    for answer in answers:
-        previous = previous_by_key.get(answer.key)
-        previous_by_key[answer.key] = answer
-        if previous is None or len(answer.values) <= len(previous.values):
-            continue
-        if previous.op.invoked >= last_missing_ns:
-            last_missing_ns, last_arrival_ns = previous.op.invoked, answer.op.completed
-    return last_arrival_ns
+def _last_arrival_ns(writes: Sequence[_Written], answers: Sequence[_Answer]) -> int:
+    """Return when the newest write that any answer shows was first seen; 0 if none was."""
+    newest = max(_writes_in(answers, writes), key=lambda op: op.invoked, default=None)
+    if newest is None:
+        return 0
+    return min(
+        answer.op.completed
+        for write in _writes(newest)
+        for answer in answers
+        if answer.key == write.key and write.value in answer.values
+    )
 
 
 def _writes_in(answers: Sequence[_Answer], writes: Sequence[_Written]) -> list[Op]:

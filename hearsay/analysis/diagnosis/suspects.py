@@ -230,17 +230,16 @@ def _interval_of_unseen_tail(
     before = begun_by(faults, first.completed)[-1:]
     around = active_between(faults, miss.last_good_ns, first.completed)
 
-    # The cause may come after the first unseen write.  Suppose that workers are 2 s behind and get
-    # stuck at 7 s: they never do the jobs that have waited since 5 s.  So every fault counts while
-    # earlier writes still arrive, and so does the next one.
+    # The cause may come after the first unseen write.  Workers that are 2 s behind and get stuck at
+    # 7 s never do the jobs that have waited since 5 s.  And if nobody reads until 90 s, a power
+    # loss at 70 s may have dropped all writes since 5 s.  So every fault counts until the newest
+    # visible write has arrived and a read has missed the next.  One more fault counts after that.
+    unclear_until_ns = max(miss.last_arrival_ns, miss.first_bad.completed)
     later = [fault for fault in faults if fault.began > first.completed]
-    after = later[: len(begun_by(later, miss.last_arrival_ns)) + 1]
+    after = later[: len(begun_by(later, unclear_until_ns)) + 1]
 
     remarks = dict.fromkeys(before, "the last fault before that moment")
     remarks |= dict.fromkeys(after[:1], "the first fault after that moment")
-    remarks |= dict.fromkeys(
-        after[1:], f"earlier writes kept arriving until {clock(Nanos(miss.last_arrival_ns))}"
-    )
 
     return _Interval(
         since_ns=miss.last_good_ns,

@@ -221,8 +221,7 @@ def test_a_write_that_never_arrived_is_followed_back_to_one_that_did() -> None:
 ADDS = "".join(f"0 at n0: add s {n} [{10 * n} s, {10 * n}.1 s]\n" for n in range(1, 6))
 ENQUEUES = ADDS.replace("add", "enqueue")
 SENDS = re.sub(r"add s (\d)", r"txn { send s \1 } -> nil", ADDS)
-APPENDS = re.sub(r"add s ([12])", r"txn { append s \1 }", ADDS)
-OWN_READS = re.sub(r"add s (\d)", r"txn { append s \1; read s } -> [1, 2, \1]", APPENDS)
+OWN_READS = re.sub(r"add s (\d)", r"txn { append s \1; read s } -> [\1]", ADDS)
 
 
 @pytest.mark.parametrize(
@@ -248,25 +247,20 @@ def test_if_nothing_got_through_after_some_moment_the_faults_next_to_it_are_list
     assert found.candidates == (
         "kill of n2, 15.000 s to 16.000 s: the last fault before that moment",
         "kill of n2, 35.000 s to 36.000 s: the first fault after that moment",
+        "kill of n2, 45.000 s to 46.000 s",
     )
 
 
 @pytest.mark.parametrize(
     ("reads", "listed"),
     [
-        # The write of 2 is from 20 s, but it arrived between 42 s and 47 s.
-        ("read s -> [1] [42 s, 42.1 s]; read s -> [1, 2] [47 s, 47.1 s]", [15, 35, 45, 55]),
-        ("read s -> [1] [21 s, 21.1 s]; read s -> [1, 2] [22 s, 22.1 s]", [15, 35]),
-        ("read s -> [1, 2] [42 s, 42.1 s]; read s -> [1, 2] [47 s, 47.1 s]", [15, 35]),
-        (
-            "read t -> [] [2 s, 2.1 s]; add t 1 [3 s, 3.1 s]; read s -> [1] [21 s, 21.1 s];"
-            " read s -> [1, 2] [22 s, 22.1 s]; read t -> [1] [89 s, 89.1 s]",
-            [15, 35],
-        ),
+        ("read s -> [1, 2] [21 s, 22 s]; read s -> [1, 2] [31 s, 32 s]", [15, 35]),
+        ("read s -> [1] [31 s, 32 s]; read s -> [1, 2] [47 s, 48 s]", [15, 35, 45, 55]),
+        ("read s -> [1, 2] [21 s, 22 s]; read s -> [1, 2] [41 s, 42 s]", [15, 35, 45]),
     ],
-    ids=["delayed", "prompt", "nothing new", "a key that was left alone"],
+    ids=["prompt", "the last write arrives late", "the first one is missed late"],
 )
-def test_faults_are_listed_for_as_long_as_earlier_writes_arrive(
+def test_faults_are_listed_for_as_long_as_writes_may_have_got_through(
     reads: str, listed: list[float]
 ) -> None:
     lines = "".join(f"1 at n0: {read}\n" for read in reads.split("; "))
@@ -275,6 +269,12 @@ def test_faults_are_listed_for_as_long_as_earlier_writes_arrive(
     first_lost = next(op for op in parse_history(text).ops if op.invoked == 30 * SECOND)
     found = diagnose_lost_element(text, *faults, add=first_lost.index)
     assert blamed_and_listed(found) == ([], listed)
+
+
+def test_a_kill_is_not_blamed_for_unread_writes_that_a_later_power_loss_may_have_dropped() -> None:
+    text = f"{ADDS}0 at n0: read s -> [1, 2] [90 s, 91 s]"
+    found = diagnose_lost_element(text, at(35, "kill"), at(70, "power"), add=2)
+    assert blamed_and_listed(found) == ([], [35, 70])
 
 
 def test_a_hole_is_not_called_the_end_of_all_writes_and_the_nearest_faults_are_listed() -> None:
