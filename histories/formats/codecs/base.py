@@ -51,18 +51,22 @@ ANSWERED_FALSE: Final = LeftOut("calls that answered false, taken as failed")
 READS: Final = ("read", "get")
 DELETES: Final = ("delete", "del")
 
-_CLAUSE: Final = "(^|[:=] ?)(err(or)? |not found )?"
-_ABSENT: Final = "(does ?not ?exist|not ?found|no ?node)"  # ZooKeeper calls its keys nodes.
-_NO_KEY: Final = re.compile(
+_CLAUSE: Final = r"(^|[:=] ?|[0-9] |\berr(or)? |^not found )"
+_ABSENT: Final = "(does ?not ?exist|not ?found)"
+_NO_KEY_IN_WORDS: Final = re.compile(
     # A clause begins by saying so of the key, and not of a "signing key": "store: key not found".
-    rf"{_CLAUSE}((the )?(specified )?(key ?)+{_ABSENT}|no ?such ?key)\b"
+    rf"{_CLAUSE}((the )?(specified )?key ?{_ABSENT}|no ?such ?key)\b"
     # The error ends with the key: "not found: key", but not "not found: key server".
-    rf"|{_CLAUSE}(no ?key|{_ABSENT}:?( for)?( key)+)$"
-    # It names nothing, unlike "not found leader", "leader: not found" or "no node available".
-    rf"|^(err |404 )?{_ABSENT}:?$"
+    rf"|{_CLAUSE}{_ABSENT}:?( for)?( key)+$"
+    # It names nothing, unlike "not found leader" or "leader: not found".
+    rf"|^(err |404 |20 )?({_ABSENT}|no ?key)( error| 404|:)?$"
 )
 """Matches the errors that say that a key is absent, in the form of ``_plain_words``."""
-_MAELSTROM_NO_KEY: Final = re.compile(r"20( |$)|[^:]*\bcode=20\b")
+_NO_KEY_CODE: Final = re.compile(
+    r"(^|= )no[_-]?node($| (for )?/)"  # ZooKeeper's; but "no node available" is about routing.
+    r"|^20$|^(type=error )?code=20($| (text|type|in_reply_to)=)",  # Maelstrom's.
+    re.IGNORECASE,
+)
 
 
 class KeyNames:
@@ -220,13 +224,19 @@ def finds_no_key(completion: HistoryEntry, key: str) -> bool:
     if completion.type == "ok":
         return False
     error = completion.error
-    return bool(_MAELSTROM_NO_KEY.match(error) or _NO_KEY.search(_plain_words(error, key)))
+    return bool(_NO_KEY_CODE.search(error) or _NO_KEY_IN_WORDS.search(_plain_words(error, key)))
 
 
 def _plain_words(error: str, key: str) -> str:
-    """Return "not found: key" for 'NotFound: "/k7"', if ``key`` is "k7"."""
+    """Return ``error`` in lower-case words, and with the word "key" in place of ``key``."""
+    # Elsewhere the same text may name something else, as in "shard 7 not found" for the key 7.
     if key:
-        error = re.sub(rf"(?<![\w-]){re.escape(key)}(?![\w-])", "key", error)
+        error = error.replace('"', "").replace("'", "")
+        error = error.replace(f"key {key} ", "key ").replace(f"Key {key} ", "Key ")
+        front, _, last_word = error.rpartition(" ")
+        if key in (last_word, last_word.rpartition("/")[2]):
+            error = f"{front} key"
+
     words = re.sub("(?<=[a-z])(?=[A-Z])", " ", error).lower()
     return re.sub("[^a-z0-9:=]+", " ", words).strip()
 

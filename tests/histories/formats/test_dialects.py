@@ -331,11 +331,13 @@ ABOUT_THE_KEY = (
     *('[:key-does-not-exist "any text"]', '[:not-found "Key not found"]', '[20 "not found"]'),
     *("{:type :error :code 20}", '"404 Not Found"', '"not found: /x"', '"key x not found"'),
     *('"The specified key does not exist."', '"KeeperErrorCode = NoNode for /x"'),
+    *('"NotFoundError"', '"kv.ErrKeyNotFound"', '"[100] Key not found"', '"Not Found (404)"'),
 )
 ABOUT_SOMETHING_ELSE = (
     *("[:not-found :leader]", ":no-node-available", ":signing-key-not-found", "200"),
     *('"not found: region for key x"', '"not found: key server"', '"ShardKeyNotFound"'),
     *('"no such keyspace: jepsen"', '"rpc error: code=20 desc=throttled"', '"leader: not found"'),
+    *('"20 retries exhausted"', '"shard=x not found"', '"no node for key x"', '"auth: no key"'),
 )
 
 
