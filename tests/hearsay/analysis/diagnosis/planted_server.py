@@ -146,6 +146,9 @@ class Worker:
             if self._bug == "drops-on-slow-disk" and self._save(position) > 1:
                 own, position = [], position + PREFETCHED_JOBS
             for key, element, submitted_s in own:
+                # On a busy machine, one batch may take longer than the whole fault.
+                if self._bug == "drops-on-slow-disk" and self._save(position) > 1:
+                    break
                 if self._bug != "drops-old-jobs" or time.time() - submitted_s < EXPIRY_S:
                     self._ask("add", key, element)
             if self._bug not in ("acknowledges-early", "drops-on-slow-disk"):
