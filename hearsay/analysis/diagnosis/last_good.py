@@ -91,11 +91,15 @@ class _Written(NamedTuple):
 
 
 class _Answer(NamedTuple):
-    """The values, or the elements of the collection, that ``op`` found in ``key``."""
+    """The values, or the elements of the collection, that ``op`` found in ``key``.
+
+    ``is_partial`` is true for a dequeue or poll that got something, since more may be waiting.
+    """
 
     op: Op
     key: str
     values: tuple[Hashable, ...]
+    is_partial: bool
 
 
 class _Observations(NamedTuple):
@@ -234,7 +238,9 @@ def _never_arrived(
     )
     older = (op.invoked for op in seen_by_then if op.invoked < write.op.invoked)
     reads_after_write = (
-        answer.op for answer in answers if answer.key == write.key and precedes(write.op, answer.op)
+        answer.op
+        for answer in answers
+        if answer.key == write.key and precedes(write.op, answer.op) and not answer.is_partial
     )
     return NeverArrived(
         write=write.op,
@@ -303,4 +309,5 @@ def _answers(op: Op) -> Iterator[_Answer]:
                 values = values[1::2]  # A poll returns (offset, element, offset, element, ...).
             if own:
                 values = tuple(value for value in values if (key, value) not in own)
-            yield _Answer(op, key, values)
+            is_partial = isinstance(step, Dequeue | Poll) and bool(values)
+            yield _Answer(op, key, values, is_partial)

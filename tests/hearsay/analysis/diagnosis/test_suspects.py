@@ -271,6 +271,16 @@ def test_faults_are_listed_for_as_long_as_writes_may_have_got_through(
     assert blamed_and_listed(found) == ([], listed)
 
 
+def test_a_dequeue_that_takes_an_older_element_has_not_missed_the_newer_ones() -> None:
+    dequeues = (
+        "1 at n0: dequeue s -> 1 [51 s, 52 s]\n1 at n0: dequeue s -> 2 [52 s, 53 s]\n"
+        "1 at n0: dequeue s: nothing [90 s, 91 s]"
+    )
+    faults = (at(second, "kill n2") for second in (55, 65, 75))
+    found = diagnose_lost_element(ENQUEUES + dequeues, *faults, add=2)
+    assert blamed_and_listed(found) == ([], [55, 65, 75])
+
+
 def test_a_kill_is_not_blamed_for_unread_writes_that_a_later_power_loss_may_have_dropped() -> None:
     text = f"{ADDS}0 at n0: read s -> [1, 2] [90 s, 91 s]"
     found = diagnose_lost_element(text, at(35, "kill"), at(70, "power"), add=2)
