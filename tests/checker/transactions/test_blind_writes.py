@@ -222,6 +222,13 @@ def test_a_stale_read_neither_hides_nor_feigns_broken_isolation(stale: str) -> N
     assert both == {*alone, "no-serial-order"}
 
 
+def test_a_stale_read_hides_no_broken_isolation_if_a_second_model_holds() -> None:
+    history = parse_history(FORGOTTEN + SKEW_WITHOUT_CYCLE)
+    verdict = check(history, workload="wr", models=["strict-serializable", "read-committed"])
+    assert isinstance(verdict, Invalid)
+    assert "no-serial-order" in [anomaly.kind for anomaly in verdict.anomalies]
+
+
 def test_an_unfinished_search_behind_a_stale_read_is_reported() -> None:
     history = parse_history(FORGOTTEN + SKEW_WITHOUT_CYCLE)
     verdict = check(history, workload="wr", budget=Budget(on_violation=lambda: lambda: True))

@@ -138,6 +138,40 @@ def test_a_violation_is_not_claimed_if_some_writers_were_never_tried(
     assert isinstance(verdict, expected)
 
 
+def test_a_read_is_explained_by_the_nearest_of_very_many_equal_writes() -> None:
+    calls = ["txn { write x 1; write x 2 }"] * 150  # Nobody may see the 1 of these.
+    calls[10:12] = ["write x 1", "read x -> 1"]
+    text = "\n".join(f"0: {call} [{2 * n}, {2 * n + 1}]" for n, call in enumerate(calls))
+    checker = TransactionChecker("wr", ("read-committed",))
+    assert isinstance(checker.check(parse_history(text), Budget()), Valid)
+
+
+def test_a_scan_is_not_valid_if_some_deletes_that_it_may_have_seen_were_never_tried(
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
+    monkeypatch.setattr("hearsay.checker.transactions.ambiguous_reads._CANDIDATES_PER_SIDE_MAX", 1)
+    # The scan misses the row a, although it sees b.  Each delete of a has also overwritten b.
+    # Only two writes of each value are tried, which is enough for c, but not for a.
+    history = parse_history("""
+        0: txn { write a 1; write b 1 }                   [0, 9]
+        1: txn { read b; write a nil; write b 2 } -> 1    [0, 9]
+        2: txn { read b; write a nil; write b 3 } -> 2    [0, 9]
+        3: txn { read b; write a nil; write b 4 } -> 3    [0, 9]
+        4: txn { scan a c } -> ["b", 1]                   [0, 9]
+        5: write c 1                                      [0, 9]
+        6: write c 1                                      [0, 9]""")
+    verdict = TransactionChecker("wr", ("read-atomic", "repeatable-read")).check(history, Budget())
+    assert isinstance(verdict, Inconclusive)
+    assert verdict.detail.startswith("nil was written to a, which looks the same as no write")
+
+
+def test_repeated_values_without_an_order_are_invalid_even_without_time_for_evidence() -> None:
+    history = parse_history("0: write x nil [0, 1]\n1: write x 1 [2, 3]\n2: read x -> nil [4, 5]")
+    verdict = TransactionChecker("wr").check(history, Budget(on_violation=lambda: lambda: True))
+    assert isinstance(verdict, Invalid)
+    assert [anomaly.kind for anomaly in verdict.anomalies] == ["no-serial-order-realtime"]
+
+
 @pytest.mark.parametrize("model", ["read-committed", "serializable"])
 def test_no_model_holds_if_the_search_for_cycles_had_no_time(model: str) -> None:
     history = parse_history("0: append x 1 [0, 1]\n1: read x -> [] [2, 3]")

@@ -91,6 +91,16 @@ def test_a_leader_is_not_blamed_for_the_commits_of_an_earlier_term(successor: in
     assert explanation.startswith(f"n{successor}, the leader of term 2, committed entry 4 when")
 
 
+def test_a_commit_of_an_earlier_term_is_not_counted_again_in_the_next_term() -> None:
+    n0, n1, n2 = cluster()
+    new_leader(n0, n1, 1)
+    settle(n0, n1)
+    new_leader(n0, n2, 2)  # In term 2, only n0 has entry 1 on its disk.
+    n0.commit_to(2, leads=True)
+    (explanation,) = explanations(n0, n1, n2)
+    assert explanation.startswith("n0, the leader of term 2, committed entry 2 when")
+
+
 @pytest.mark.parametrize("term", [0, 2])
 def test_a_copy_that_was_stored_in_another_term_is_mentioned(term: int) -> None:
     n0, n1, n2, n3, n4 = cluster(5)

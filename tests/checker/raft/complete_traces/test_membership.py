@@ -227,6 +227,22 @@ def test_a_restart_must_take_the_voters_of_the_last_change_in_its_log() -> None:
     ]
 
 
+def test_a_node_with_an_empty_log_may_start_with_the_current_voters() -> None:
+    n0, n1, n2, n3 = without_n3()
+    n1.wiped()
+    n1.alter(members=WITHOUT_N3)
+    assert explanations(n0, n1, n2, n3) == []
+
+
+def test_a_removed_node_is_not_mentioned_if_it_lacked_the_entry() -> None:
+    n0, n1, n2, n3 = without_n3()
+    n0.append(1)
+    n0.persist()
+    n0.commit_to(4, leads=True)
+    (explanation,) = explanations(n0, n1, n2, n3)
+    assert explanation.endswith("only 1 of 3 nodes had it on disk (n0), but 2 were needed")
+
+
 @pytest.mark.parametrize("step", ["leads", "commits"])
 def test_a_leader_must_use_the_voters_of_its_log(step: str) -> None:
     n0, n1, n2, n3 = without_n3()

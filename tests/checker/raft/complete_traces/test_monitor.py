@@ -8,7 +8,7 @@ from hearsay.checker.raft.complete_traces.monitor import RaftMonitor
 from hearsay.checker.raft.ledger import Ledger
 from hearsay.checker.raft.violations import Violations
 from hearsay.checker.verdicts.causes import Cause
-from hearsay.checker.verdicts.verdict import Inconclusive, Valid
+from hearsay.checker.verdicts.verdict import Inconclusive, Invalid, Valid
 from tests.checker.raft.scripts import (
     Script,
     cluster,
@@ -88,6 +88,19 @@ def test_one_commit_before_an_election_exercises_leader_completeness() -> None:
     assert "leader completeness" in verdict.scope.checked
 
 
+def test_an_election_among_empty_logs_exercises_no_rule_about_their_entries() -> None:
+    n0, n1, n2 = cluster()
+    n1.adopt(1)
+    n1.vote_for("n0")
+    n1.alter(last_index=0, last_term=0)
+    n0.lead(1)  # The vote was never sent, so the verdict is invalid and has a scope.
+    verdict = run_check(n0, n1, n2)
+    assert isinstance(verdict, Invalid)
+    assert verdict.scope is not None
+    assert "election restriction" not in verdict.scope.checked
+    assert "leader completeness" not in verdict.scope.checked
+
+
 def test_a_monitor_shares_the_ledger_that_it_is_given() -> None:
     ledger = Ledger(Violations(), {})
     monitor = RaftMonitor(ledger)
@@ -104,6 +117,14 @@ def test_a_step_after_a_stop_is_a_violation_and_is_checked_as_that_of_a_follower
         "n0 truncated its entry 3 of term 1, which it knew to be committed",
         "n0 went on after it had stopped, without a restart",
     ]
+
+
+def test_all_steps_after_one_stop_count_as_one_violation() -> None:
+    n0, n1, n2 = healthy()
+    n1.stop()
+    n1.persist()
+    n1.report_position()
+    assert "this is the first" not in found(run_check(n0, n1, n2), "recovery").details[-1]
 
 
 def test_a_restart_ends_a_candidacy() -> None:

@@ -52,6 +52,7 @@ def test_once_a_log_is_unknown_no_later_step_is_judged_by_it(
     n0.log += ((1, 9),)  # No event appends this entry.
     step(n0)
     n0.change("n0", "n1")
+    n0.change("n0")
     n0.persist()
     n0.report_position()
     n0.commit_to(5)
@@ -86,6 +87,15 @@ def test_a_node_must_not_vote_for_a_shorter_log() -> None:
         " ended with entry 3 of term 1"
     )
     assert "appended entry 3" in anomaly.details[0]
+
+
+@pytest.mark.parametrize("field", ["last_index", "last_term"])
+def test_a_vote_is_not_judged_by_half_of_the_candidates_position(field: str) -> None:
+    n0, n1, n2 = healthy()
+    n1.adopt(2)
+    n1.vote_for("n2")
+    n1.alter(**{field: 0})
+    assert explanations(n0, n1, n2) == []
 
 
 @pytest.mark.parametrize(("applied", "lacks"), [(0, [1]), (2, [3]), (3, []), (4, [])])
@@ -140,6 +150,16 @@ def test_after_a_restart_that_lost_entries_the_rest_of_the_log_is_still_followed
     assert anomaly.details[0].endswith("(line 9 of its trace)"), "its last write"
     assert anomaly.logs is not None
     assert anomaly.logs.differs_at == kept + 1
+
+
+def test_a_bad_restart_shows_no_logs_if_it_kept_all_that_the_node_had_in_memory() -> None:
+    n0, n1, n2 = healthy()
+    n0.append(1)
+    n0.append(1)
+    replicate(n0, n1)
+    n1.truncate(4)
+    n1.boot_with(1, "n0", n0.log[:4])  # The node wrote logs that end at 3 and at 5, but not at 4.
+    assert found(run_check(n0, n1, n2), "recovery").logs is None
 
 
 def test_what_a_restart_finds_on_the_disk_counts_for_a_commit() -> None:

@@ -84,6 +84,7 @@ def test_the_nodes_are_not_blamed_once_the_method_is() -> None:
         pytest.param([WHOLE, WHOLE, "5/1"], ["1/1 4/1"] * 3, True, id="a later compaction"),
         pytest.param([WHOLE, "4/1 5/1"], ["1/1 4/1"] * 2, False, id="a snapshot"),
         pytest.param([WHOLE] * 3, ["1/1 4/1", "1/1 4/1", "1/1"], False, id="a stalled batch"),
+        pytest.param([WHOLE] * 4, ["1/1 4/1", "1/1", *["1/1 4/1"] * 2], True, id="it comes back"),
         pytest.param([WHOLE] * 3, [WHOLE, *["1/1 4/1 5/1"] * 2], False, id="its own compaction"),
         pytest.param([WHOLE] * 3, ["1/1 4/1", "1/1 2/1 3/1", "1/1 2/1 3/1"], False, id="filled"),
         pytest.param(["1/1 2/1 3/1"] * 2, ["1/1 4/1"] * 2, False, id="no other log has its end"),

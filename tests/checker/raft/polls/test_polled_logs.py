@@ -73,6 +73,21 @@ def test_a_node_must_keep_the_longest_log_that_it_has_committed() -> None:
     assert polls.rest("n0").broken().keys() == {Invariant.COMMITTED_KEPT}
 
 
+def test_a_commit_index_says_nothing_about_a_log_that_was_read_before_it() -> None:
+    polls = Polls().show("n0", log="1/1 2/1", commit=1, times=1)
+    assert polls.show("n0", log="1/1 2/2", commit=2, times=1).warnings() == []
+
+
+def test_logs_whose_indexes_leap_differ_at_an_entry_that_only_one_of_them_has() -> None:
+    short, long = "10/1 30/3", "10/1 20/2 30/3"
+    # n1 shows both logs, so that most nodes have each of the gaps.
+    polls = Polls().show("n1", log=long, times=1).show("n1", log=short, times=1)
+    polls.show("n0", log=short, times=LONG).show("n2", log=long, times=LONG)
+    logs = polls.broken()[Invariant.LOG_MATCHING].logs
+    assert logs is not None
+    assert logs.differs_at == 20
+
+
 def test_a_shorter_log_without_a_commit_index_may_have_started_over() -> None:
     assert not working().show("n0", log="1/1 2/1", times=LONG).broken()
 

@@ -44,6 +44,8 @@ def under_fault(polls: Polls, kind: str = "disk:slow") -> Polls:
         # A claim must last for 0.4 s.
         (shows("leader 1 x4"), ""),
         (shows("leader 1 x5"), "1?"),
+        # It needs a term.
+        (shows("leader -"), ""),
         # It is certain if it outlasts any stall, which only a node without indexes needs.
         (shows("leader 1 x51, leader 2"), "1"),
         (shows("leader 1 x50, leader 2"), "1?"),
@@ -59,6 +61,8 @@ def under_fault(polls: Polls, kind: str = "disk:slow") -> Polls:
         (shows("follower 1, leader 3 x40, follower 4"), "3?"),
         (shows("follower 1, leader 3 x40, follower 4", commit=4), ""),
         (shows("follower 1").commit("n0", 3, range(LONG), "leader").show("n0", term=4), "3"),
+        # A leader that makes progress may still show an old term, if it leads the next one, too.
+        (shows("leader 4", polls=shows("follower 2").commit("n0", 3, range(LONG), "leader")), "3?"),
     ],
 )
 def test_which_terms_a_node_has_led(polls: Polls, claims: str) -> None:
@@ -74,6 +78,20 @@ def test_which_terms_a_node_has_led(polls: Polls, claims: str) -> None:
 def test_an_uncertain_leader_of_a_later_term_hides_no_rivals() -> None:
     polls = led(1).show("n1", "leader", 1, times=LONG).show("n2", "leader", 5)
     assert polls.broken().keys() == {Invariant.ELECTION_SAFETY}
+
+
+def test_a_leader_that_commits_until_it_is_killed_has_certainly_led_its_term() -> None:
+    polls = led(1).commit("n1", 1, range(LONG), "leader").restart("n1").show("n1", "follower", 3)
+    assert polls.broken().keys() == {Invariant.ELECTION_SAFETY}
+
+
+def test_a_lower_term_after_a_claim_does_not_make_the_claim_certain() -> None:
+    polls = led(1).rest("n0").show("n1", "leader", 1).show("n1", "follower", 0, times=1)
+    assert not polls.broken()
+
+
+def test_election_safety_needs_a_leader() -> None:
+    assert follows(1).show("n0", "follower", 1).verdict() is None
 
 
 @pytest.mark.parametrize(("role", "term"), [("follower", None), (None, 1)])
@@ -139,6 +157,11 @@ def test_a_restarted_leader_of_term_5_must_really_be_in_an_older_term(
 
 def test_a_term_is_won_again_only_after_a_restart() -> None:
     assert not shows("leader 5, follower 0, leader 5 x40").broken()
+
+
+def test_what_a_node_did_in_a_term_does_not_prove_that_it_went_back_to_that_term() -> None:
+    polls = Polls().commit("n0", 1, range(LONG), "leader")
+    assert not shows("follower 4, leader 5, follower 1 x2", polls=polls).broken()
 
 
 def test_applying_entries_does_not_show_that_a_term_is_durable() -> None:
