@@ -70,6 +70,7 @@ def test_small_history(txns: tuple[str, ...], model: str, expected: str) -> None
     assert word_for(check(in_parallel(*txns), workload="wr", models=[model])) == expected
 
 
+@pytest.mark.deep
 @pytest.mark.parametrize(
     ("database", "model"),
     [

@@ -64,6 +64,7 @@ def test_a_database_keeps_what_it_promises_and_no_more(
         assert out[broken] > 0
 
 
+@pytest.mark.deep
 @pytest.mark.parametrize(
     ("database", "kept"),
     [
@@ -101,6 +102,7 @@ def test_an_intermediate_version_has_no_successor_by_its_own_writer() -> None:
     assert {finding.kind for finding in result.findings} == {"G1b"}
 
 
+@pytest.mark.deep
 def test_lost_appends_are_found_although_everybody_agrees_on_the_rest() -> None:
     found = [
         checked(run(Losing, random.Random(seed), SHAPE), lists=True).ruled_out for seed in SEEDS
@@ -108,6 +110,7 @@ def test_lost_appends_are_found_although_everybody_agrees_on_the_rest() -> None:
     assert sum("strict-serializable" in out for out in found) > len(SEEDS) // 2
 
 
+@pytest.mark.deep
 @pytest.mark.parametrize(
     ("database", "kind"),
     [

@@ -128,6 +128,7 @@ def test_the_initial_value_may_be_written_again() -> None:
     assert isinstance(checked(txns, "strict-serializable", is_session=True, initial=0), Valid)
 
 
+@pytest.mark.deep
 @pytest.mark.parametrize(
     ("txns", "initial"),
     [("write x 1 } / read x } -> nil", 0), ("append x 1 } / read x } -> [1, 7]", (7,))],

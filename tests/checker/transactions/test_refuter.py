@@ -27,6 +27,7 @@ def has_no_order(inferred: Inferred, model: str) -> bool:
     return orders.answer(model) is Solution.NO_ORDER
 
 
+@pytest.mark.deep
 @pytest.mark.parametrize("model", ORDER_SPECS)
 def test_refuted_history_has_no_order(model: str, histories: int) -> None:
     counts: Counter[tuple[bool, bool]] = Counter()

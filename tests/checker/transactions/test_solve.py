@@ -104,6 +104,7 @@ def test_learning_alone_orders_what_is_too_large_to_deduce(is_snapshot: bool) ->
     assert solve.solve(problem, budget) is Solution.ORDER
 
 
+@pytest.mark.deep
 def test_the_order_of_processes_guides_a_search_that_need_not_respect_it() -> None:
     problem = polygraph(hidden(skewed(400, 0.9, 0.1)), sessions=False, is_snapshot=True)
     for process, gives_up in ((problem.process, False), (np.arange(400), True)):

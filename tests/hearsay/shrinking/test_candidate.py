@@ -84,6 +84,7 @@ def test_the_loss_of_a_minority_does_not_become_the_loss_of_all(fault: Fault, ma
     assert (Reduction("nodes", (1,)) in reductions(failed, symptom(failed, ns(3)))) is may
 
 
+@pytest.mark.deep
 @pytest.mark.parametrize("seed", range(20))
 def test_every_candidate_of_a_planned_run_can_be_written_and_read_again(seed: int) -> None:
     catalogue = Catalogue(unsupported_triggers={})

@@ -130,6 +130,7 @@ def understood(path: Path, codec: Codec, records: Sequence[Any]) -> object:
     return [(op.call, op.outcome) for op in reading.history.ops], reading.left_out
 
 
+@pytest.mark.deep
 @pytest.mark.parametrize(
     ("name", "codec", "records"),
     [

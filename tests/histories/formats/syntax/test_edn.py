@@ -37,6 +37,7 @@ def same(left: Data, right: Data) -> bool:
     return repr(left) == repr(right)
 
 
+@pytest.mark.deep
 @given(st.lists(DATA))
 def test_value_written_as_edn_is_read_back(data: list[Data]) -> None:
     text = " ".join(map(to_edn, data))
@@ -51,6 +52,7 @@ def test_value_written_as_json_is_read_back(data: list[Data]) -> None:
         assert same(parse_values(text), data)
 
 
+@pytest.mark.deep
 @given(st.lists(DATA), st.randoms(use_true_random=False))
 def test_the_exact_reader_finds_each_value_where_the_fast_one_does(
     data: list[Data], chance: random.Random
