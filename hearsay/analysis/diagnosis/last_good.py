@@ -57,7 +57,7 @@ class NeverArrived:
 
     Attributes:
         last_good_ns: The invocation of the newest earlier write that it had returned, or else 0.
-        first_bad: Its first read after the write.
+        first_bad: Its first read after the write, not counting the partial answers of ``_Answer``.
         unseen_tail: The acknowledged writes after the newest one that the node ever returned; empty
             if they are only a few.
         last_arrival_ns: The end of the first answer that shows that newest write, or else 0.  The
