@@ -188,6 +188,6 @@ def _require_same_attributes(host: dict[str, str], guest: dict[str, str]) -> Non
                 "--deterministic",
                 f"{name} is {ours:.80} here, but {theirs:.80} inside the deterministic machine,"
                 " which imports your file again with only a few environment variables; pass the"
-                " value with --set, or assign the fully configured object to a variable at the"
-                " top level of the file",
+                " value with --set (for a workload, with --option), or assign the fully configured"
+                " object to a variable at the top level of the file",
             )

@@ -75,7 +75,7 @@ def describe_attributes(plan: LivePlan) -> dict[str, str]:
     described = {}
     for import_path, owner, base, given in (
         (options.system, plan.system, System, options.settings),
-        (options.workload, plan.workload, Workload, options.workload_options),
+        (options.workload_place or "", plan.workload, Workload, options.workload_options),
     ):
         if not is_import_path(import_path):
             continue

@@ -3,19 +3,22 @@
 from __future__ import annotations
 
 import dataclasses
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 from pathlib import Path
+from random import Random
 from typing import Any
 from unittest.mock import MagicMock
 
 import msgspec
 import pytest
 
-from hearsay import Node
+from hearsay import Node, Workload
 from hearsay.base.errors import BadInput
 from hearsay.base.files import digest_of
 from hearsay.base.units import MS, SECOND, Nanos
+from hearsay.checker.models.register import CasRegister
+from hearsay.histories.calls.call import Call, Read
 from hearsay.histories.cluster.event import Note
 from hearsay.histories.journal.journal import JournalWriter
 from hearsay.histories.op import FOREVER
@@ -39,6 +42,16 @@ from tests.hearsay.worlds.live.virtual_cluster import Store, VirtualCluster, kil
 class Tunable(Store):
     sync: bool = True
     batch: int = 8
+
+
+class Reads(Workload):
+    model = CasRegister()
+    keys_active: int = 1
+    repeats: int = 3
+
+    def calls(self, rng: Random) -> Iterator[Call]:
+        for _ in range(self.repeats):
+            yield Read(f"k{rng.randrange(self.keys_active)}")
 
 
 @dataclass
@@ -126,6 +139,18 @@ def test_a_machine_must_test_the_same_configuration(machine: FakeMachine) -> Non
         machine.run()
     with pytest.raises(BadInput, match="ended abnormally, so it cannot be replayed"):
         read_machine(machine.cluster.store.find("latest"))
+
+
+def test_a_machine_must_run_the_same_workload(
+    machine: FakeMachine, virtual: VirtualCluster
+) -> None:
+    machine.spec = virtual.spec(Tunable, workload=f"{__name__}:Reads")
+    machine.run()
+
+    # The number may come from an environment variable, which the machine does not have.
+    machine.attributes = {"Reads.repeats": "1"}
+    with pytest.raises(BadInput, match=r"Reads\.repeats is 3 here, but 1 inside the"):
+        machine.run()
 
 
 @pytest.mark.parametrize(
