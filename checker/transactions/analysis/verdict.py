@@ -3,8 +3,10 @@
 from __future__ import annotations
 
 from collections.abc import Iterable, Sequence
+from typing import Final
 
 import numpy as np
+from numpy.typing import NDArray
 
 from hearsay.checker.transactions.analysis.result import (
     TransactionResult,
@@ -32,6 +34,8 @@ from hearsay.histories.columns.txn_columns import (
     WRITE,
     TxnColumns,
 )
+
+_UNWRITTEN_READS: Final = "reads of unwritten values, since the history may be partial"
 
 
 def verdict_of(result: TransactionResult, models: Sequence[str]) -> Verdict:
@@ -115,22 +119,34 @@ def _count_observations(columns: TxnColumns) -> Observations:
     is_write = columns.f == WRITE
     is_written_version = np.zeros(len(columns.values), dtype=np.bool_)
     is_written_version[columns.argument[is_write]] = True
-    is_informative = is_written_version[columns.seen]  # For each element of ``columns.seen``.
+    is_nothing = np.zeros(len(columns.values), dtype=np.bool_)
     if any(map(columns.values.count, EMPTY_VALUES)):  # Some versions stand for "nothing is there".
         nothing = [version for version, value in enumerate(columns.values) if value in EMPTY_VALUES]
-        is_informative &= ~np.isin(columns.seen, nothing)
+        is_nothing[nothing] = True
         is_write &= ~np.isin(columns.argument, nothing)
-
-    informative_before_step = np.concatenate([[0], np.cumsum(is_informative)])[columns.seen_offset]
-    saw_written_value = np.diff(informative_before_step) > 0
 
     outcome_of_step = np.repeat(columns.outcome, np.diff(columns.offset))
     is_written_key = np.array([value is not None for value in columns.initial], dtype=np.bool_)
     is_written_key[columns.key[is_write & (outcome_of_step != FAILED)]] = True
 
     is_answered_read = (columns.f == READ) & (outcome_of_step == OK)
+    saw_written_value = _saw_any(columns, is_written_version & ~is_nothing)
     counts = is_answered_read & (saw_written_value | is_written_key[columns.key])
-    return Observations(used=int(np.count_nonzero(counts)), what="reads that revealed state")
+
+    # A history that may lack some writes is valid with such reads, but the user must hear of them.
+    saw_unwritten_value = is_answered_read & _saw_any(columns, ~is_written_version & ~is_nothing)
+    unwritten_count = int(np.count_nonzero(saw_unwritten_value))
+    return Observations(
+        used=int(np.count_nonzero(counts)),
+        what="reads that revealed state",
+        allowed=((_UNWRITTEN_READS, unwritten_count),) if unwritten_count else (),
+    )
+
+
+def _saw_any(columns: TxnColumns, is_wanted: NDArray[np.bool_]) -> NDArray[np.bool_]:
+    """Return, for each step, whether it saw one of the versions that ``is_wanted`` marks."""
+    wanted_before_step = np.concatenate([[0], np.cumsum(is_wanted[columns.seen])])
+    return np.diff(wanted_before_step[columns.seen_offset]) > 0
 
 
 def _summary(result: TransactionResult) -> str:

@@ -264,7 +264,7 @@ class _ReadFindings:
             value = self._describer.value(version)
             equal_versions = {other for other in seen if self._describer.value(other) == value}
             problem = "twice, although it was written only once"
-            if len(equal_versions) > 1:
+            if len(equal_versions) > 1 or inferred.writes.writer[version] < 0:
                 problem = "more often than it was written"
             yield self._finding(
                 micro_op,
