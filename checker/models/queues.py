@@ -112,7 +112,8 @@ class Stack(Queue):
 class PriorityQueue(Queue):
     """A queue whose smallest element comes out first.
 
-    Elements of different types are in the order of the types' names.
+    Numbers are compared by value.  Other elements of different types are in the order of the
+    types' names.
     """
 
     name = "priority-queue"
@@ -194,5 +195,8 @@ def _sort_key(element: Hashable) -> tuple[str, Any]:
     value = value_from_key(element)
     if isinstance(value, tuple):
         return "tuple", tuple(_sort_key(value_key(part)) for part in value)
+    if type(value) in (int, float):
+        # 1 comes before 2.5.  The type only tells 1 from 1.0, which are different elements.
+        return "number", (value, type(value).__name__)
     is_unordered = isinstance(value, frozenset | dict)
     return type(value).__name__, describe_value_key(element) if is_unordered else value

@@ -18,8 +18,8 @@ from hearsay.histories.calls.call import (
     Scan,
     Send,
     Txn,
+    Value,
     Write,
-    written_value,
 )
 from hearsay.histories.calls.values import value_from_key, value_key
 from hearsay.histories.text.abridging import describe_difference
@@ -80,8 +80,12 @@ class KeyValueStore(Model[StoreState]):
 
     def offers(self, call: Call, outcome: Ok | None) -> Iterable[Hashable]:
         assert isinstance(call, Txn), "the store accepts only transactions"
-        writes = (micro for micro in call.micro if isinstance(micro, Write | Append))
-        return [(micro.key, value_key(written_value(micro))) for micro in writes]
+        for micro in call.micro:
+            if isinstance(micro, Append):
+                yield micro.key, value_key(micro.element)
+            elif isinstance(micro, Write):
+                yield _overwriting(micro.key)
+                yield from _value_tokens(micro.key, micro.value)
 
     def relies_on(self, call: Call, outcome: Ok | None) -> Iterable[Hashable]:
         assert isinstance(call, Txn), "the store accepts only transactions"
@@ -89,11 +93,10 @@ class KeyValueStore(Model[StoreState]):
             return
         reads = (micro for micro in call.micro if isinstance(micro, Read))
         for micro, answer in zip(reads, outcome.values, strict=True):
-            # A list may have been appended to, or written as a whole.
+            yield from _value_tokens(micro.key, answer)
+            # After "append 1, write nil, append 2", a read of [2] looks wrong without the write.
             if isinstance(answer, tuple):
-                for element in answer:
-                    yield micro.key, value_key(element)
-            yield micro.key, value_key(answer)
+                yield _overwriting(micro.key)
 
     def describe(self, state: StoreState) -> str:
         entries = (f"{describe_key(key)}: {describe_value_key(value)}" for key, value in state)
@@ -113,6 +116,17 @@ class MultiRegister(KeyValueStore):
         super()._require_known(call)
         if isinstance(call, Txn) and any(isinstance(micro, Append) for micro in call.micro):
             raise UnknownCall(self.name, call)
+
+
+def _value_tokens(key: str, value: Value) -> list[Hashable]:
+    """Return the token of a value in ``key``; a list has one for each element instead."""
+    parts = value if isinstance(value, tuple) else (value,)
+    return [(key, value_key(part)) for part in parts]
+
+
+def _overwriting(key: str) -> str:
+    """Return the token that all writes of ``key`` offer, and appends do not."""
+    return f"a write of {key}"
 
 
 def _elements(value: Hashable) -> tuple[Hashable, ...]:

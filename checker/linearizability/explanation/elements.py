@@ -26,7 +26,7 @@ from hearsay.checker.linearizability.explanation.phrases import (
     explain_failed,
 )
 from hearsay.checker.models.store import describe_value_key
-from hearsay.histories.calls.call import Add, Append, Dequeue, Failed, Ok, Read, Remove
+from hearsay.histories.calls.call import Add, Append, Dequeue, Failed, Ok, Read, Remove, Txn
 from hearsay.histories.calls.values import strict_equal, value_key
 from hearsay.histories.op import Op, answer_of
 from hearsay.histories.text.abridging import abridge
@@ -34,6 +34,7 @@ from hearsay.histories.text.formatting import format_times
 from hearsay.histories.text.notation import (
     TimeFormatter,
     describe_call,
+    describe_key,
     describe_outcome,
     describe_value,
     time_formatter_for,
@@ -296,15 +297,18 @@ class _ElementExplainer:
         parsed = _parse_token(token)
         if parsed is None or not _is_seen(op, parsed):
             return None
-        sources = [offer for offer in self.offers.possible.get(token, ()) if offer is not op]
+        sources = self.offers.possible.get(token)
         saw = f"process {op.process}'s {_describe_op(op)} at {self.clock(op.completed)}"
         element = describe_value_key(parsed.element_id)
         if not sources:
             failed_adds = self.offers.failed.get(token)
             if not failed_adds:
+                # A transaction's token is labelled with its key; another key may hold the element.
+                is_txn = isinstance(op.call, Txn)
+                place = f" in {describe_key(str(parsed.label))}" if is_txn else ""
                 return Explanation(
                     symptoms.FROM_NOWHERE,
-                    f"{saw} shows {element}, but nobody ever tried to store it",
+                    f"{saw} shows {element}, but nobody ever tried to store it{place}",
                 )
             describer = OpDescriber(self.clock)
             return explain_failed(
@@ -330,6 +334,7 @@ class _ElementExplainer:
             return Explanation(
                 symptoms.DUPLICATE,
                 f"{element} was taken by {takers}, but it was enqueued only {times}",
+                extra_evidence=(*sources, *taken),
             )
         return None
 

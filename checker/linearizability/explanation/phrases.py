@@ -45,8 +45,8 @@ class Explanation(NamedTuple):
         description: The full explanation.
         title: The headline's first part ("Stale read"); empty if there is no headline.
         brief: The headline's second part, which says who did what; empty likewise.
-        failed: The ops that the explanation blames for taking effect although they were reported as
-            failed, if any.
+        extra_evidence: The ops that it names although a minimal proof may lack them, such as a
+            write that took effect but was reported as failed.
         elements: The printed elements of a list or set that it is about (``Anomaly.elements``).
         severity: For a missed write, ``STALE_READ`` if its value came back, and ``LOSS`` if it
             stayed away.  ``None`` leaves it to the symptom.
@@ -57,7 +57,7 @@ class Explanation(NamedTuple):
     description: str
     title: str = ""
     brief: str = ""
-    failed: tuple[Op, ...] = ()
+    extra_evidence: tuple[Op, ...] = ()
     elements: tuple[str, ...] = ()
     severity: Severity | None = None
     is_generic: bool = False
@@ -197,7 +197,7 @@ def explain_failed(
         f" {describer.clock(first.invoked)}{suffix}",
         "Failed write took effect",
         f"{brief}, although {describer.noun_phrase(first)} had failed",
-        tuple(failed),
+        extra_evidence=tuple(failed),
     )
 
 

@@ -103,7 +103,9 @@ def explain_sums(ops: Sequence[Op], culprit: Op, noun: str) -> Proof | None:
         f" {describer.noun_phrase(other.op)} took effect; but the writes that can have come"
         f" between them do not add up to {other.before - one.after}"
     )
-    brief = describer.action(other.op)
+    if one.op.index == culprit.index:
+        proof.reverse()  # The later answer may be right, and a proof ends with the wrong one.
+    brief = describer.action(proof[-1])
     return Proof(
         Explanation(symptom, description, "Impossible answer", brief, is_generic=True), proof
     )

@@ -47,6 +47,7 @@ from hearsay.histories.calls.call import Failed, Indeterminate, Ok
 from hearsay.histories.history import History
 from hearsay.histories.op import Op, ProcessId, answer_of, replace_fields
 from hearsay.histories.text.abridging import abridge
+from hearsay.histories.text.formatting import format_count
 from hearsay.histories.text.notation import describe_op, time_formatter_for
 
 _LEFT_OUT_OF_EVIDENCE: Final = Indeterminate("it is not part of the evidence")
@@ -376,7 +377,7 @@ def _anomaly(
 ) -> Anomaly:
     """Describe ``evidence``, whose ``search`` has ended with ``result``."""
     clock = time_formatter_for(evidence.ops)
-    count = len(evidence.ops)
+    operations = format_count(len(evidence.ops), "operation")
     if keeps_all_calls:
         reason = ", whatever the others did"
     elif result.is_decided:
@@ -399,7 +400,7 @@ def _anomaly(
         evidence=tuple(op.index for op in evidence.ops),
         given="the calls of all other operations" if keeps_all_calls else "",
         explanation=(
-            f"no order of the {count:,} operations shown explains all answers and keeps the order "
+            f"no order of the {operations} shown explains all answers and keeps the order "
             f"of every process{reason}"
         ),
         details=tuple(details),

@@ -25,14 +25,16 @@ from hearsay.checker.linearizability.near_linear.dispatch import decide_near_lin
 from hearsay.checker.models.preparation import prepare_model
 from hearsay.checker.models.queues import PriorityQueue, Queue, Stack, UnorderedQueue
 from hearsay.checker.models.register import CasRegister
+from hearsay.checker.models.store import KeyValueStore
 from hearsay.checker.verdicts.causes import Cause
 from hearsay.checker.verdicts.verdict import Inconclusive, Invalid, Valid
-from hearsay.histories.calls.call import Call, Ok, Read, Write
+from hearsay.histories.calls.call import Call, Ok, Read, Txn, Write
 from hearsay.histories.history import History
 from hearsay.histories.text.notation_parser import parse_history
 from tests.checker.linearizability.oracle import is_linearization
 from tests.checker.oracles.random_histories import Shape, correct_history
 from tests.checker.verdicts.verdicts import holds
+from tests.ops import op_of
 
 VALID = {
     "reads see what is there": """
@@ -367,3 +369,20 @@ def test_hard_keys_in_threads_get_the_same_verdict() -> None:
     verdict = check(history, CasRegister())
     assert isinstance(verdict, Invalid)
     assert check(history, CasRegister(), map_keys=in_threads) == verdict
+
+
+def test_the_elements_of_a_list_that_was_written_whole_have_an_origin() -> None:
+    whole: Any = (1, 2)  # A file from another tool may write a list as one value.
+    read = Txn("", (Read("x"),))
+    history = History.of(
+        [
+            op_of(0, 0, Txn("", (Write("x", whole),)), Ok(), (0, 1)),
+            op_of(1, 0, read, Ok(whole), (2, 3)),
+            op_of(2, 0, read, Ok(None), (4, 5)),
+        ]
+    )
+
+    verdict = check(history, KeyValueStore())
+
+    assert isinstance(verdict, Invalid)
+    assert [anomaly.evidence for anomaly in verdict.anomalies] == [(0, 2)]
