@@ -148,7 +148,8 @@ _ITEM_RULES_OUT: Final[Mapping[str, tuple[str, ...]]] = MappingProxyType(
         "G1c-process": ("strong-session-read-committed",),
         "G1c-realtime": ("strong-read-committed",),
         "internal": ("read-atomic", "repeatable-read"),
-        "future-read": ("read-committed",),
+        # A read of its own transaction's later write would causally precede itself.
+        "future-read": ("read-committed", "causal"),
         "observed-transaction-vanishes": ("monotonic-atomic-view",),
         "fractured-read": ("read-atomic",),
         "lost-update": ("cursor-stability", "update-atomic"),
