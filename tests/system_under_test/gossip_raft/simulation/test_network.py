@@ -122,6 +122,30 @@ def test_a_cut_loses_what_is_sent_and_what_is_under_way_in_one_direction(env: Ne
     assert under_way != lost
 
 
+@pytest.mark.parametrize(
+    ("conditions", "copies"),
+    [
+        ([Lossy(loss=1)], 0),
+        ([Lossy(duplication=1)], 2),
+        ([Lossy(straggling=1)], 1),
+        # If there are several conditions, each has its effect.
+        ([Lossy(loss=1), Lossy(straggling=0.5)], 0),
+        ([Lossy(duplication=1), Lossy(straggling=0.5)], 2),
+    ],
+)
+def test_a_lossy_link_loses_repeats_or_delays_a_message(
+    env: NetworkEnv, conditions: list[Lossy], copies: int
+) -> None:
+    for condition in conditions:
+        env.network.impose([AB], condition)
+    assert env.run_one("a", "b", HEARTBEAT) == copies
+    assert env.run_one("b", "a", HEARTBEAT) == 1
+
+    for condition in conditions:
+        assert env.network.lift([AB], condition).effect
+    assert env.passes()
+
+
 def test_a_refusal_is_certain_and_meets_requests_only(env: NetworkEnv) -> None:
     client = Link(CLIENTS, "b")
     env.network.impose([AB, client], Refusing())
