@@ -112,8 +112,8 @@ class Stack(Queue):
 class PriorityQueue(Queue):
     """A queue whose smallest element comes out first.
 
-    Numbers are compared by value.  Other elements of different types are in the order of the
-    types' names.
+    Numbers are compared by value, and 1.0 comes just before 1.  Other elements of different types
+    are in the order of the types' names.
     """
 
     name = "priority-queue"
@@ -191,12 +191,15 @@ def _position(state: QueueState, element: Hashable) -> int:
     return bisect_left(state, _sort_key(element), key=_sort_key)
 
 
-def _sort_key(element: Hashable) -> tuple[str, Any]:
+def _sort_key(element: Hashable) -> tuple[tuple[str, Any], Any]:
+    """Return the rank of an element, and its types, which only tell 1 from 1.0 in a tie."""
     value = value_from_key(element)
     if isinstance(value, tuple):
-        return "tuple", tuple(_sort_key(value_key(part)) for part in value)
-    if type(value) in (int, float):
-        # 1 comes before 2.5.  The type only tells 1 from 1.0, which are different elements.
-        return "number", (value, type(value).__name__)
-    is_unordered = isinstance(value, frozenset | dict)
-    return type(value).__name__, describe_value_key(element) if is_unordered else value
+        keys = [_sort_key(value_key(part)) for part in value]
+        return ("tuple", [rank for rank, _ in keys]), [types for _, types in keys]
+
+    type_name = type(value).__name__
+    if isinstance(value, frozenset | dict):
+        return (type_name, describe_value_key(element)), type_name
+    is_number = type(value) in (int, float)
+    return ("number" if is_number else type_name, value), type_name

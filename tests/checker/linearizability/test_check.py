@@ -28,7 +28,7 @@ from hearsay.checker.models.register import CasRegister
 from hearsay.checker.models.store import KeyValueStore
 from hearsay.checker.verdicts.causes import Cause
 from hearsay.checker.verdicts.verdict import Inconclusive, Invalid, Valid
-from hearsay.histories.calls.call import Call, Ok, Read, Txn, Write
+from hearsay.histories.calls.call import Call, Dequeue, Enqueue, Ok, Read, Txn, Write
 from hearsay.histories.history import History
 from hearsay.histories.text.notation_parser import parse_history
 from tests.checker.linearizability.oracle import is_linearization
@@ -386,3 +386,16 @@ def test_the_elements_of_a_list_that_was_written_whole_have_an_origin() -> None:
 
     assert isinstance(verdict, Invalid)
     assert [anomaly.evidence for anomaly in verdict.anomalies] == [(0, 2)]
+
+
+def test_the_type_of_an_equal_priority_does_not_outrank_the_next_field() -> None:
+    first: Any = (1, 1)
+    second: Any = (1.0, 2)
+    history = History.of(
+        [
+            op_of(0, 0, Enqueue("q", second), Ok(), (0, 1)),
+            op_of(1, 0, Enqueue("q", first), Ok(), (2, 3)),
+            op_of(2, 0, Dequeue("q"), Ok(first), (4, 5)),
+        ]
+    )
+    assert isinstance(check(history, PriorityQueue()), Valid)
