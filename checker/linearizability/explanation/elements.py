@@ -41,6 +41,7 @@ from hearsay.histories.text.notation import (
 )
 
 _GAP_READS_MIN: Final = 3
+"""An element is explained as gone for good if this many last reads skip it; a guess."""
 """An element counts as gone for good if this many reads at the end skip it; a guess."""
 
 
@@ -106,8 +107,10 @@ def explain_gap(ops: Sequence[Op]) -> Proof | None:
     not merely stale, because a stale read lacks only the newest elements. The proof is the addition
     of 2 and the last read. Return None if there is no such gap.
     """
+    # Any other call, such as a removal, may rightly have taken the element away.
     if not all(isinstance(op.call, Add | Append | Read) for op in ops):
         return None
+
     added = {
         value_key(op.call.element): op
         for op in ops
