@@ -1,5 +1,5 @@
 # Hearsay in a container; see docs/install.md. `nox -s portable` follows these steps without an engine.
-FROM docker.io/library/python:3.11-slim-bookworm
+FROM docker.io/library/python:3.15-slim-bookworm
 
 COPY . /opt/hearsay/source
 RUN python -m venv /opt/hearsay/venv

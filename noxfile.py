@@ -317,7 +317,7 @@ def lint(session: nox.Session) -> None:
 def lock(session: nox.Session) -> None:
     """Write requirements.lock; versions stay, unless you add ``-- --upgrade-package NAME``."""
     _pip_install(session, "lock")
-    sources = ("pyproject.toml", "--all-extras", "--group", "dev", "--python-version", "3.11")
+    sources = ("pyproject.toml", "--all-extras", "--group", "dev", "--python-version", "3.15")
     output = ("-o", "requirements.lock", "--no-annotate", "--custom-compile-command", "nox -s lock")
     session.run(PYTHON, "-m", "uv", "pip", "compile", "-q", *sources, *output, *session.posargs)
 

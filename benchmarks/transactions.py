@@ -238,7 +238,8 @@ def _spans(offset: NDArray[Any], rows: NDArray[Any]) -> NDArray[Any]:
     """Return ``range(offset[r], offset[r + 1])`` for each r in ``rows``, concatenated."""
     count = np.diff(offset)[rows]
     begin = np.cumsum(count) - count
-    return np.repeat(offset[:-1][rows] - begin, count) + np.arange(count.sum())
+    spans: NDArray[Any] = np.repeat(offset[:-1][rows] - begin, count) + np.arange(count.sum())
+    return spans
 
 
 def _ends(count: NDArray[Any]) -> NDArray[Any]:

@@ -8,10 +8,7 @@ deterministic.
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Sequence
-from typing import Final, TypeVar
-
-Item = TypeVar("Item")
-Value = TypeVar("Value")
+from typing import Final
 
 SUBSETS_MAX: Final = 8
 """``ddmin`` tests each part alone only while the input is split into at most this many parts.
@@ -20,7 +17,9 @@ A finer split gives parts so small that they rarely fail alone.  The number is a
 """
 
 
-def ddmin(items: Sequence[Item], fails: Callable[[tuple[Item, ...]], bool]) -> tuple[Item, ...]:
+def ddmin[Item](
+    items: Sequence[Item], fails: Callable[[tuple[Item, ...]], bool]
+) -> tuple[Item, ...]:
     """Return a failing subsequence of ``items`` that stops failing if any one item is removed.
 
     This is guaranteed only if ``fails`` is deterministic. The caller must ensure that ``items`` as
@@ -56,7 +55,7 @@ def ddmin(items: Sequence[Item], fails: Callable[[tuple[Item, ...]], bool]) -> t
     return remaining
 
 
-def shrink_greedily(
+def shrink_greedily[Value](
     value: Value, simpler: Callable[[Value], Iterable[Value]], fails: Callable[[Value], bool]
 ) -> Value:
     """Shrink ``value`` greedily, and return the simplest failing value that was reached.
@@ -71,7 +70,7 @@ def shrink_greedily(
         value = variant
 
 
-def _reduce_to_subset(
+def _reduce_to_subset[Item](
     items: tuple[Item, ...], bounds: Sequence[int], fails: Callable[[tuple[Item, ...]], bool]
 ) -> tuple[Item, ...] | None:
     """Return the first part that fails alone; part n lies between ``bounds`` n and n + 1."""
@@ -87,7 +86,7 @@ def _reduce_to_subset(
     return None
 
 
-def _reduce_to_complement(
+def _reduce_to_complement[Item](
     items: tuple[Item, ...], bounds: Sequence[int], fails: Callable[[tuple[Item, ...]], bool]
 ) -> tuple[Item, ...] | None:
     """Return ``items`` without the last part that the failure does not need, if there is one."""

@@ -85,6 +85,11 @@ def pytest_configure(config: pytest.Config) -> None:
         "hearsay(**options): options of this test's runs, as 'hearsay run --help' lists them"
         " (at_once for --at-once); system=... takes your own hearsay.System",
     )
+    # Checking a history freezes all live objects (``suspend_gc``).  If the first test of Hypothesis
+    # comes afterwards, Hypothesis cannot see what refers to its own generator, and warns.
+    config.addinivalue_line(
+        "filterwarnings", "ignore:It looks like `register_random`::hypothesis.internal.entropy"
+    )
 
 
 def pytest_ignore_collect(collection_path: Path) -> bool | None:
@@ -96,7 +101,7 @@ def pytest_ignore_collect(collection_path: Path) -> bool | None:
 
 
 @pytest.hookimpl(wrapper=True)
-def pytest_runtest_call(item: pytest.Item) -> Generator[None, None, None]:
+def pytest_runtest_call(item: pytest.Item) -> Generator[None]:
     """Add the evidence to a failed ``assert verdict``; fail a marked test that made no run."""
     try:
         yield

@@ -12,9 +12,9 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Collection, Hashable, Iterable, Iterator, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from itertools import chain, compress, islice, permutations, product
-from typing import Any, Final, Generic, NamedTuple, TypeVar
+from typing import Any, Final, NamedTuple
 
 from hearsay.histories.calls.call import (
     UNREPORTED,
@@ -99,14 +99,12 @@ def initial_candidates(
     }
 
 
-_Call_co = TypeVar("_Call_co", covariant=True)
-
-
-class _KeyStep(NamedTuple, Generic[_Call_co]):
+@dataclass(frozen=True, slots=True)
+class _KeyStep[KeyCall]:
     """A call, or a step of the transaction ``op``, with its answer if it got one."""
 
     op: Op
-    call: _Call_co
+    call: KeyCall
     answer: Value
 
     @property
@@ -276,7 +274,7 @@ class _KeyHistory:
         adds = [step for step in steps if isinstance(step.call, Add)]
         observations = [step for step in steps if step.is_ok and not isinstance(step.call, Add)]
         # ``Contains`` and ``Remove`` answer whether it was there, and so does a read of the set.
-        observations += [read.step._replace(answer=identity in read.elements) for read in reads]
+        observations += [replace(read.step, answer=identity in read.elements) for read in reads]
 
         answered = [step for step in observations if step.answer != UNREPORTED]
         early = self._may_precede(answered, barriers=[*observations, *adds])
@@ -397,15 +395,15 @@ class _KeyHistory:
         orders = chain([tuple(missing), tuple(reversed(missing))], others)
         return _candidates((order or None for order in orders), is_complete=False)
 
-    def _steps_of_type(self, kind: type[_Call_co]) -> list[_KeyStep[_Call_co]]:
+    def _steps_of_type[KeyCall](self, kind: type[KeyCall]) -> list[_KeyStep[KeyCall]]:
         return [step for step in self.steps if isinstance(step.call, kind)]
 
     def _ok_reads(self) -> list[_KeyStep[Read]]:
         return [step for step in self._steps_of_type(Read) if step.is_ok]
 
-    def _may_precede(
-        self, steps: Iterable[_KeyStep[_Call_co]], barriers: Iterable[_KeyStep[Any]]
-    ) -> list[_KeyStep[_Call_co]]:
+    def _may_precede[KeyCall](
+        self, steps: Iterable[_KeyStep[KeyCall]], barriers: Iterable[_KeyStep[Any]]
+    ) -> list[_KeyStep[KeyCall]]:
         """Return the ``steps`` that may precede all answered ``barriers``.
 
         These are the *early* steps. A barrier is a step that hides or reveals the initial value,

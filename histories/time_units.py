@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 from types import MappingProxyType
-from typing import Final, TypeVar
+from typing import Final
 
 from hearsay.base.units import SECOND
 
@@ -16,8 +16,6 @@ _PLAUSIBLE_EPOCH_S: Final = 10**9, 4 * 10**9
 
 _START_MAX_NS: Final = 600 * 10**9
 """A history that begins later than this does not count its times from its own start; a guess."""
-
-Number = TypeVar("Number", int, float)
 
 
 def guess_unit(times: Sequence[float]) -> str | None:
@@ -43,7 +41,7 @@ def to_nanos(times: Sequence[float], unit: str) -> list[int]:
     return [round((time - origin) * nanos) for time in times]
 
 
-def time_origin(earliest: Number, unit_ns: int = 1) -> Number | int:
+def time_origin[Number: (int, float)](earliest: Number, unit_ns: int = 1) -> Number | int:
     """Return the time that counts as 0 in a history, whose unit of time has this many ``unit_ns``.
 
     Times that begin near 0 stay as they are.  Others are those of a wall clock or of a machine's

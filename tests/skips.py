@@ -13,11 +13,9 @@ import sys
 from collections.abc import Generator
 from enum import StrEnum
 from functools import cache
-from typing import Any, TypeVar
+from typing import Any
 
 import pytest
-
-_Report = TypeVar("_Report", pytest.TestReport, pytest.CollectReport)
 
 
 class Expected(StrEnum):
@@ -153,7 +151,9 @@ def pytest_make_collect_report(
     return _fail_unexpected_skip(report, collector.config)
 
 
-def _fail_unexpected_skip(report: _Report, config: pytest.Config) -> _Report:
+def _fail_unexpected_skip[Report: (pytest.TestReport, pytest.CollectReport)](
+    report: Report, config: pytest.Config
+) -> Report:
     if not (report.skipped and config.getoption("--strict-skips")):
         return report
     if isinstance(report.longrepr, tuple):

@@ -61,21 +61,52 @@ def test_nox_installs_or_names_the_missing_packages(
 
 @WHO_INSTALLS
 def test_setup_installs_or_names_the_missing_module_venv(
-    user: int, ci: str, installer: str | None, programs: Path
+    user: int, ci: str, installer: str | None, programs: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     fake(programs / "id", f"echo {user}")
     fake(programs / "python3", 'case "$*" in *version_info*) exit 0;; esac; exit 1')
     for name in ("sudo", "apt-get"):
         fake(programs / name, f'echo {name} "$@"')
-    setup = shutil.copy(ROOT / "setup", programs)
-    done = subprocess.run(
-        [setup], env={**os.environ, "CI": ci}, capture_output=True, text=True, check=False
-    )
+    monkeypatch.setenv("CI", ci)
+    done = run_setup(programs)
     if installer:
         assert done.stdout.endswith(f"\n{installer} install -q -y python3-venv\n"), done
     else:
         assert (done.returncode, done.stdout) == (4, ""), done
         assert "apt-get install python3-venv" in done.stderr
+
+
+def run_setup(folder: Path) -> subprocess.CompletedProcess[str]:
+    setup = shutil.copy(ROOT / "setup", folder)
+    return subprocess.run([setup], capture_output=True, text=True, check=False)
+
+
+OLD_PYTHON = 'case "$*" in *version_info*) exit 1;; esac'
+
+
+def test_setup_takes_an_installed_python_before_it_fetches_one(programs: Path) -> None:
+    fake(programs / "python3", OLD_PYTHON)
+    fake(programs / "python3.15", 'echo "$@"')
+    done = run_setup(programs)
+    assert "-m venv .venv\n" in done.stdout
+    assert "conda-forge" not in done.stderr
+
+
+def test_setup_says_what_to_do_if_it_cannot_fetch_a_python(programs: Path) -> None:
+    for name in ("python3", "python3.15"):
+        fake(programs / name, OLD_PYTHON)
+    done = run_setup(programs)
+    assert done.returncode == 4
+    assert done.stderr.endswith("could not fetch Python 3.15; install it, and run ./setup again\n")
+
+
+def test_setup_refuses_an_environment_of_an_old_python(programs: Path) -> None:
+    (scripts := programs / ".venv" / "bin").mkdir(parents=True)
+    for name in ("python", "pip"):
+        fake(scripts / name, OLD_PYTHON)
+    done = run_setup(programs)
+    assert done.returncode == 2
+    assert "remove that folder" in done.stderr
 
 
 @pytest.mark.parametrize("tier", SLOW_TIERS)

@@ -126,7 +126,7 @@ def independent_copy(chosen: Workload) -> Workload:
     """
     try:
         return copy.deepcopy(chosen)
-    except (TypeError, copy.Error):  # It holds a lock, say.
+    except TypeError, copy.Error:  # It holds a lock, say.
         return copy.copy(chosen)
 
 

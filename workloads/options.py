@@ -7,14 +7,14 @@ The attribute ``ops_per_key`` is the option ``ops-per-key``.
 from __future__ import annotations
 
 import copy
-import inspect
 import re
 import typing
+from annotationlib import Format, get_annotations
 from collections.abc import Callable, Collection, Iterable, Mapping
 from dataclasses import dataclass, replace
 from enum import Enum
 from functools import cache
-from typing import Any, ClassVar, Final, Literal, TypeAlias, TypeVar, cast, get_args, get_origin
+from typing import Any, ClassVar, Final, Literal, TypeAlias, cast, get_args, get_origin
 
 import msgspec
 
@@ -25,7 +25,6 @@ from hearsay.workloads.errors import BadSetting
 Setting: TypeAlias = int | str
 """The value of an option as it is stored: a whole number, or the text that the user typed."""
 
-T = TypeVar("T")
 
 NUMBER_MAX: Final = 1_000_000
 """The largest number that ``option`` allows by default: some options determine memory use."""
@@ -42,7 +41,7 @@ _BOOLEANS: Final = {
 }
 
 
-def option(default: T, meaning: str, *, least: int = 0, most: int = NUMBER_MAX) -> T:
+def option[T](default: T, meaning: str, *, least: int = 0, most: int = NUMBER_MAX) -> T:
     """Declare an option of a ``Workload`` or a ``System`` that has a description and a range.
 
     A type and a value alone make an option, too::
@@ -176,7 +175,7 @@ def declared_options(owner: object, base: type = object) -> list[Option]:
     ]
 
 
-def with_settings(
+def with_settings[T](
     owner: T,
     settings: Mapping[str, Setting],
     base: type = object,
@@ -227,7 +226,9 @@ def parse_settings(texts: Iterable[str], known: Iterable[Option], what: str) -> 
 def _class_options(owner_class: type, base: type) -> tuple[Option, ...]:
     found: dict[str, Option] = {}
     for ancestor in reversed(owner_class.__mro__):
-        for name, annotation in inspect.get_annotations(ancestor).items():
+        # A private attribute may have a type that is imported only for the type checker.
+        declared = get_annotations(ancestor, format=Format.FORWARDREF)
+        for name, annotation in declared.items():
             if name.startswith("_") or hasattr(base, name):
                 continue
             option_type = _resolve(ancestor, name, annotation)

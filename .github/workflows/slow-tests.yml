@@ -27,6 +27,9 @@ jobs:
         with:
           micromamba-binary-path: /usr/local/bin/micromamba
           init-shell: none
+      - uses: actions/setup-node@v6
+        with:
+          node-version: "26"
       - run: ./setup
       # The first two also run after each push, but not as root, which some of their tests need.
       - run: .venv/bin/nox -s tests deep full deterministic browser portable -- --strict-skips
@@ -44,7 +47,7 @@ jobs:
       - uses: actions/checkout@v5
       - uses: actions/setup-python@v6
         with:
-          python-version: "3.11"
+          python-version: "3.15"
       - run: ./setup
       - run: .venv/bin/nox -s ${{ matrix.session }}
 
@@ -55,7 +58,7 @@ jobs:
       - uses: actions/checkout@v5
       - uses: actions/setup-python@v6
         with:
-          python-version: "3.11"
+          python-version: "3.15"
       - run: ./setup
       - run: .venv/bin/nox -s schedules
 
@@ -66,7 +69,7 @@ jobs:
       - uses: actions/checkout@v5
       - uses: actions/setup-python@v6
         with:
-          python-version: "3.11"
+          python-version: "3.15"
       - run: sudo sysctl kernel.apparmor_restrict_unprivileged_userns=0
       - run: ./setup
       - run: .venv/bin/nox -s stress -- witness

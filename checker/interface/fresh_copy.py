@@ -6,15 +6,13 @@ import copy
 from collections.abc import MutableMapping, MutableSequence, MutableSet
 from contextlib import suppress
 from types import MemberDescriptorType
-from typing import Any, Final, TypeVar
-
-T = TypeVar("T")
+from typing import Any, Final
 
 _STATEFUL_MEMBER_TYPES: Final = (MemberDescriptorType, MutableMapping, MutableSequence, MutableSet)
 """The members of a class in which its instances may keep state: slots, and containers."""
 
 
-def fresh_copy(original: T) -> T:
+def fresh_copy[T](original: T) -> T:
     """Return a deep copy of ``original`` that shares only what cannot be copied, such as a lock.
 
     A list, set or dict in the body of its class counts as its own attribute.

@@ -16,7 +16,7 @@ from typing import Final
 
 from hearsay.base.units import Nanos
 from hearsay.checker.interface.base import Budget, Checker
-from hearsay.checker.interface.model import Inconsistent, Model, State, object_key
+from hearsay.checker.interface.model import Inconsistent, Model, object_key
 from hearsay.checker.verdicts.verdict import Anomaly, Invalid, Verdict
 from hearsay.histories.history import History, InitialState
 from hearsay.histories.op import FOREVER, Op, ProcessId, replace_fields
@@ -32,7 +32,7 @@ def check_from_initial_state(checker: Checker, history: History, budget: Budget)
     return check_with_initial_calls(history, lambda extended: checker.check(extended, budget))
 
 
-def initial_states(history: History, model: Model[State]) -> Mapping[str, State]:
+def initial_states[State](history: History, model: Model[State]) -> Mapping[str, State]:
     """Return the state of ``model`` in which each key begins; every key has an entry."""
     states = defaultdict[str, State](lambda: model.initial)
     for call, outcome in history.initial.calls:

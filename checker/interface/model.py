@@ -8,10 +8,8 @@ from typing import (
     TYPE_CHECKING,
     Any,
     Final,
-    Generic,
     Protocol,
     TypeGuard,
-    TypeVar,
     cast,
     runtime_checkable,
 )
@@ -23,8 +21,6 @@ from hearsay.histories.errors import UnsupportedValue
 from hearsay.histories.history import History
 from hearsay.histories.text.abridging import UNABRIDGED_MAX, abridge, describe_difference
 from hearsay.histories.text.notation import describe_value
-
-State = TypeVar("State")
 
 _CONVERSIONS: Final = ((dict, FrozenDict), (frozenset, tuple), (set, tuple), (list, tuple))
 """The pairs (type of a model's state, type of a JSON value) that ``state_from`` converts."""
@@ -46,7 +42,7 @@ class Inconsistent:
 
 
 @dataclass(frozen=True, slots=True)
-class Choice(Generic[State]):
+class Choice[State]:
     """What ``Model.step`` returns if a call may lead to any of several ``states``.
 
     ``Choice([before, after])`` is a write that may be forgotten. Hearsay follows all the states
@@ -65,7 +61,7 @@ class _ClassName:
         return kind.__name__
 
 
-class Model(Generic[State]):
+class Model[State]:
     """A sequential specification: how an object behaves if it gets one call at a time.
 
     Give your subclass its first state, and a reference implementation::

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 from dataclasses import dataclass
-from typing import Protocol, TypeAlias, TypeVar
+from typing import Protocol
 
 from hearsay.checker.interface.base import Budget
 from hearsay.checker.verdicts.causes import Cause
@@ -122,5 +122,4 @@ class Undecided:
     configurations: int = 0
 
 
-Proof = TypeVar("Proof", bound=NotLinearizable)
-Answer: TypeAlias = Linearizable | Proof | Undecided
+type Answer[Proof: NotLinearizable] = Linearizable | Proof | Undecided

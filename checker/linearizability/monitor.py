@@ -10,12 +10,12 @@ from __future__ import annotations
 import heapq
 from collections.abc import Iterator
 from dataclasses import dataclass, field
-from typing import Generic, TypeAlias
+from typing import TypeAlias
 
 from hearsay.base.units import Nanos
 from hearsay.checker import symptoms
 from hearsay.checker.interface.base import Budget
-from hearsay.checker.interface.model import Model, State, object_key
+from hearsay.checker.interface.model import Model, object_key
 from hearsay.checker.linearizability.answer import SearchCounterexample
 from hearsay.checker.linearizability.explanation.explain import KIND, SOURCE
 from hearsay.checker.linearizability.search.breadth_first import IncrementalSearch
@@ -31,7 +31,7 @@ _Event: TypeAlias = tuple[Nanos, bool, int]
 
 
 @dataclass(slots=True)
-class _KeyState(Generic[State]):
+class _KeyState[State]:
     """The state kept for one key: its search, and the events that the search has not seen yet."""
 
     search: IncrementalSearch[State]
@@ -41,7 +41,7 @@ class _KeyState(Generic[State]):
     """The completion time and the index of each process's latest op."""
 
 
-class LinearizabilityMonitor(Generic[State]):
+class LinearizabilityMonitor[State]:
     """A checker that is fed with calls and their outcomes, in time order, as they happen.
 
     Any call that is in flight when an answer arrives may still explain that answer. So the answer

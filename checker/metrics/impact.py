@@ -5,7 +5,6 @@ from __future__ import annotations
 from bisect import bisect_left, bisect_right
 from collections import Counter
 from collections.abc import Iterable, Mapping, Sequence
-from typing import TypeVar
 
 from msgspec import UNSET, Struct
 
@@ -25,8 +24,6 @@ from hearsay.histories.cluster.roles import Roles
 from hearsay.histories.history import History
 from hearsay.histories.op import FOREVER
 from hearsay.histories.text.formatting import format_count, join_names
-
-_Key = TypeVar("_Key")
 
 
 class Impact(Struct, frozen=True, kw_only=True):
@@ -118,7 +115,7 @@ def _add_counts(first: Mapping[str, int], second: Mapping[str, int]) -> dict[str
     return {name: first.get(name, 0) + second.get(name, 0) for name in {**first, **second}}
 
 
-def _true_in_either(first: Mapping[_Key, bool], second: Mapping[_Key, bool]) -> dict[_Key, bool]:
+def _true_in_either[Key](first: Mapping[Key, bool], second: Mapping[Key, bool]) -> dict[Key, bool]:
     return {key: first.get(key, False) or second.get(key, False) for key in {**first, **second}}
 
 

@@ -10,7 +10,7 @@ from collections.abc import Hashable
 from typing import Final, TypeAlias
 
 from hearsay.checker.interface.errors import UnknownCall
-from hearsay.checker.interface.model import Inconsistent, Model, State
+from hearsay.checker.interface.model import Inconsistent, Model
 from hearsay.checker.models.store import describe_value_key
 from hearsay.histories.calls.call import Acquire, Call, Ok, Release, Scalar
 from hearsay.histories.calls.values import value_key
@@ -22,7 +22,7 @@ LockState: TypeAlias = tuple[Hashable, ...]
 FREE: Final[LockState] = ()
 
 
-class _Lock(Model[State]):
+class _Lock[State](Model[State]):
     """A mutex of any kind.  Its calls acquire or release one permit, and all of them change it."""
 
     independent_keys = True

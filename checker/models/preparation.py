@@ -10,7 +10,7 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable, Mapping
 from typing import Any, Final
 
-from hearsay.base.user_errors import T, UserCodeFailed, call_with_watchdog
+from hearsay.base.user_errors import UserCodeFailed, call_with_watchdog
 from hearsay.checker.interface.model import Model
 from hearsay.checker.models.guarded import (
     DictOrderDependence,
@@ -72,7 +72,7 @@ def check_with_model(
     return with_watchdog(model, work)
 
 
-def with_watchdog(model: Model[Any], work: Callable[[], T]) -> T:
+def with_watchdog[T](model: Model[Any], work: Callable[[], T]) -> T:
     """Do ``work``, which calls ``model``; raise ``UserCodeFailed`` if a user's model hangs."""
     runs_user_code = isinstance(model, GuardedModel) or not is_stock(model)
     if not runs_user_code:

@@ -7,7 +7,7 @@ from __future__ import annotations
 
 from bisect import bisect_left
 from collections.abc import Hashable, Iterable
-from typing import Any, Final, TypeAlias, TypeVar
+from typing import Any, Final, TypeAlias
 
 from hearsay.checker.interface.errors import UnknownCall
 from hearsay.checker.interface.model import Choice, Inconsistent, Model
@@ -20,7 +20,6 @@ from hearsay.histories.text.notation import describe_value
 QueueState: TypeAlias = tuple[Hashable, ...]
 """The elements as (type, value) pairs, in the order in which they come out, if there is one."""
 
-_Elements = TypeVar("_Elements", QueueState, list[Hashable])
 
 _UNKNOWN_DEQUEUE: Final = "any"
 
@@ -178,7 +177,9 @@ def _wrong_answer(first: QueueState, outcome: Ok | None) -> str | None:
     return f"{expected}, the dequeue {actual}"
 
 
-def _splice(state: _Elements, at: int, removed: int = 0, added: QueueState = ()) -> _Elements:
+def _splice[Elements: (QueueState, list[Hashable])](
+    state: Elements, at: int, removed: int = 0, added: QueueState = ()
+) -> Elements:
     """Replace ``removed`` elements at a position by ``added``: in a list, or in a tuple's copy."""
     if isinstance(state, tuple):
         return state[:at] + added + state[at + removed :]

@@ -5,7 +5,7 @@ from __future__ import annotations
 from bisect import bisect_right
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass
-from typing import Final, Generic, TypeAlias, TypeVar
+from typing import Final
 
 from hearsay.histories.cluster.trace import (
     Appended,
@@ -26,8 +26,6 @@ POINTS_MAX: Final = 4_000
 """By default, a longer time series is thinned out to this many points; a guess."""
 
 FOLLOWER: Final = "follower"
-
-T = TypeVar("T")
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -64,14 +62,14 @@ class ProcessExit:
 
 
 @dataclass(frozen=True, slots=True)
-class Point(Generic[T]):
+class Point[T]:
     """A point of a time series: ``value`` holds from ``at`` (nanoseconds) until the next point."""
 
     at: int
     value: T
 
 
-SeriesByNode: TypeAlias = Mapping[str, tuple[Point[T], ...]]
+type SeriesByNode[T] = Mapping[str, tuple[Point[T], ...]]
 """Maps each node to the changes of one of its values (such as its term), oldest first."""
 
 
@@ -119,7 +117,7 @@ def cluster_timeline(
     boots = [boot for timeline in timelines.values() for boot in timeline.boots]
     ends = [end for timeline in timelines.values() for end in timeline.ends]
 
-    def series(points_of: Callable[[_NodeTimeline], list[Point[T]]]) -> SeriesByNode[T]:
+    def series[T](points_of: Callable[[_NodeTimeline], list[Point[T]]]) -> SeriesByNode[T]:
         return {
             node: downsample(points_of(timeline), points_max)
             for node, timeline in timelines.items()
@@ -139,7 +137,7 @@ def cluster_timeline(
     )
 
 
-def value_at(points: Sequence[Point[T]], at_ns: int, default: T) -> T:
+def value_at[T](points: Sequence[Point[T]], at_ns: int, default: T) -> T:
     """Return the value of the series at time ``at_ns``, or ``default`` before its first point."""
     index = bisect_right(points, at_ns, key=lambda point: point.at)
     return points[index - 1].value if index else default
@@ -221,12 +219,12 @@ class _NodeTimeline:
             )
 
 
-def _append_if_changed(points: list[Point[T]], at_ns: int, value: T) -> None:
+def _append_if_changed[T](points: list[Point[T]], at_ns: int, value: T) -> None:
     if not points or points[-1].value != value:
         points.append(Point(at_ns, value))
 
 
-def downsample(points: list[Point[T]], points_max: int | None) -> tuple[Point[T], ...]:
+def downsample[T](points: list[Point[T]], points_max: int | None) -> tuple[Point[T], ...]:
     """Return at most ``points_max`` evenly spaced points, including the first and the last."""
     if points_max is None or len(points) <= points_max:
         return tuple(points)

@@ -9,7 +9,6 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import dataclass
-from functools import partial
 from types import MappingProxyType
 from typing import Final
 
@@ -145,7 +144,10 @@ class Finding:
             evidence=tuple(sorted({int(inferred.columns.index[row]) for row in self.txns})),
             explanation=self.description,
             details=(*self.details, self._describe_violation(kinds, models, proven)),
-            cycle=tuple(map(partial(dependency_of, inferred.columns), self.edges, self._reasons)),
+            cycle=tuple(
+                dependency_of(inferred.columns, edge, reason)
+                for edge, reason in zip(self.edges, self._reasons, strict=True)
+            ),
             elements=self.elements,
             headline=self.headline,
             given=given,

@@ -4,9 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Callable
 from functools import cache
-from typing import Any, Final, TypeVar
-
-_Function = TypeVar("_Function", bound=Callable[..., object])
+from typing import Any, Final
 
 COMPILE_STEPS_MIN: Final = 3_000_000
 """A job of this many steps runs compiled. Plain Python takes about a microsecond for a step.
@@ -17,7 +15,7 @@ The stock workloads stay below this number for 45 s at 400 calls a second.
 _unregistered_helpers: Final[set[Callable[..., object]]] = set()
 
 
-def sized(function: _Function, work: int) -> _Function:
+def sized[Function: Callable[..., object]](function: Function, work: int) -> Function:
     """Return a JIT function: compiled for a large job, and as plain Python for a small one.
 
     Once the compiler is loaded, it is used for small jobs too.
@@ -29,11 +27,11 @@ def sized(function: _Function, work: int) -> _Function:
     """
     if work < COMPILE_STEPS_MIN and not _compiled.cache_info().currsize:
         return function
-    compiled: _Function = _compiled(function)
+    compiled: Function = _compiled(function)
     return compiled
 
 
-def jit_helper(function: _Function) -> _Function:
+def jit_helper[Function: Callable[..., object]](function: Function) -> Function:
     """Let JIT functions call ``function``, which must not allocate or return arrays."""
     _unregistered_helpers.add(function)
     return function

@@ -12,7 +12,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Collection
 from dataclasses import replace
-from typing import Final, TypeVar
+from typing import Final
 
 from hearsay.base.units import SECOND, Nanos
 from hearsay.checker.verdicts.causes import Cause
@@ -28,8 +28,6 @@ from hearsay.histories.cluster.event import (
 )
 from hearsay.histories.history import History
 from hearsay.histories.op import FOREVER, replace_fields
-
-VerdictT = TypeVar("VerdictT", bound=Verdict | None)
 
 AFTERMATH_NS: Final = 10 * SECOND
 """A pause of Hearsay may explain a failure for this long after the pause has ended.
@@ -85,7 +83,7 @@ class Blame:
             return affected[last_op]
         return None
 
-    def check(
+    def check[VerdictT: Verdict | None](
         self, find_violations: Callable[[History], VerdictT], history: History, *, is_progress: bool
     ) -> VerdictT | Inconclusive:
         """Return ``find_violations(history)``, unless it finds one only because Hearsay interfered.

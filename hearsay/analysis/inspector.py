@@ -8,7 +8,7 @@ from functools import cached_property, partial
 from importlib import import_module
 from pathlib import Path
 from pkgutil import resolve_name
-from typing import Any, Final, TypeVar
+from typing import Any, Final
 
 from hearsay.analysis.diagnosis.diagnosis import (
     Diagnosis,
@@ -38,8 +38,6 @@ from hearsay.options.system_table import SYSTEMS
 from hearsay.store.project import WITHOUT_WORKLOAD, resolve_for_looking
 from hearsay.store.record import RunRecord
 from hearsay.store.store import RunDirectory
-
-T = TypeVar("T")
 
 INSPECTOR_TIMEOUT_S: Final = 120.0
 """One call of a user's inspector hangs if it takes longer than this; a guess."""
@@ -213,7 +211,7 @@ def inspector_class(options: RunOptions) -> type[Inspector]:
     return found
 
 
-def call_inspector(
+def call_inspector[T](
     method: Callable[..., T], *arguments: object, returns: Any, value_type: Any = object
 ) -> T:
     """Call a method of an inspector, and check the types of its result and of the values in it.

@@ -116,5 +116,5 @@ def _parse(text: str) -> object:
     """Return the value of a Python literal, or ``_NO_LITERAL``.  This executes no code."""
     try:
         return ast.literal_eval(text)
-    except (ValueError, TypeError, SyntaxError, RecursionError):
+    except ValueError, TypeError, SyntaxError, RecursionError:
         return _NO_LITERAL

@@ -82,5 +82,5 @@ def _to_float(value: object) -> float:
         return math.nan
     try:
         return float(value)
-    except (ValueError, OverflowError):
+    except ValueError, OverflowError:
         return math.nan

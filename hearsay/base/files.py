@@ -11,13 +11,10 @@ from hashlib import file_digest
 from io import BufferedReader
 from pathlib import Path
 from threading import get_ident
-from typing import TypeVar
 
 import msgspec
 
 from hearsay.base.errors import BadInput, EnvironmentFailure, HearsayError
-
-Value = TypeVar("Value")
 
 
 def short_path(path: Path) -> Path:
@@ -89,7 +86,7 @@ def write_atomically(path: Path, data: bytes) -> None:
         temporary.unlink(missing_ok=True)
 
 
-def read_json(path: Path, value_type: type[Value], version_max: int | None = None) -> Value:
+def read_json[Value](path: Path, value_type: type[Value], version_max: int | None = None) -> Value:
     """Decode a JSON file as the type ``value_type``.
 
     Raises ``BadInput`` if the file is missing or malformed, or if its ``schema_version`` is above

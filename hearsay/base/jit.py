@@ -17,7 +17,7 @@ from contextlib import AbstractContextManager, ExitStack, chdir, nullcontext, su
 from contextvars import ContextVar
 from functools import cache, wraps
 from threading import RLock
-from typing import Any, Final, ParamSpec, TypeVar, cast
+from typing import Any, Final, cast
 
 from hearsay.base.jit_cache import cache_dir, cache_lock, intact_cache
 from hearsay.base.wall_clock import deadlines_suspended
@@ -37,8 +37,6 @@ with deadlines_suspended(), _local_settings_hidden():
     from numba.core import event
     from numba.extending import register_jitable
 
-_Args = ParamSpec("_Args")
-_Result = TypeVar("_Result")
 
 _MESSAGE: Final = (
     "This history is large or hard, so Hearsay compiles a faster checker. That takes up to a"
@@ -50,31 +48,31 @@ _IN_OUR_CALL: Final = ContextVar("in a JIT function", default=False)
 """Numba also notifies our listeners of functions that the user's own program compiles."""
 
 
-def jit(function: Callable[_Args, _Result]) -> Callable[_Args, _Result]:
+def jit[**Args, Result](function: Callable[Args, Result]) -> Callable[Args, Result]:
     """Return ``function`` as a JIT function for Python to call; it releases the GIL."""
     uncached = numba.njit(**_OPTIONS)(function)
     compiled = _cached(function) or uncached
 
     @wraps(function)
-    def call(*args: _Args.args, **kwargs: _Args.kwargs) -> _Result:
+    def call(*args: Args.args, **kwargs: Args.kwargs) -> Result:
         nonlocal compiled
         token = _IN_OUR_CALL.set(True)
         try:
-            return cast("_Result", compiled(*args, **kwargs))
+            return cast("Result", compiled(*args, **kwargs))
         except OSError:  # The cache cannot be repaired, or its disk is full.
             compiled = uncached
             # ``_Guard`` would touch the cache and fail again, so switch it off. It also stops the
             # time limits and hides numba's settings, which must then be done here.
             _IN_OUR_CALL.set(False)
             with deadlines_suspended(), _local_settings_hidden():
-                return cast("_Result", compiled(*args, **kwargs))
+                return cast("Result", compiled(*args, **kwargs))
         finally:
             _IN_OUR_CALL.reset(token)
 
     return call
 
 
-def inner_jit(function: Callable[_Args, _Result]) -> Callable[_Args, _Result]:
+def inner_jit[**Args, Result](function: Callable[Args, Result]) -> Callable[Args, Result]:
     """Let JIT functions call ``function``, which must not allocate arrays.
 
     It gets no entry points for Python and C, which halves the time to compile. Nor does it count

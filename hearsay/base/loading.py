@@ -14,12 +14,10 @@ from os import PathLike, fspath
 from os.path import isfile
 from pathlib import Path
 from types import ModuleType
-from typing import Any, Final, TypeVar
+from typing import Any, Final
 
 from hearsay.base.errors import BadOption
 from hearsay.base.user_errors import UserException, call_with_timeout
-
-Kind = TypeVar("Kind")
 
 IMPORT_TIMEOUT_S: Final = 30.0
 """A user's import or constructor hangs if it takes longer than this; a guess."""
@@ -30,7 +28,7 @@ def is_import_path(text: str) -> bool:
     return ":" in text or text.endswith(".py")
 
 
-def load(import_path: str, kind: type[Kind], option: str) -> Kind:
+def load[Kind](import_path: str, kind: type[Kind], option: str) -> Kind:
     """Return the object of this ``kind`` that ``import_path`` names.  This runs the user's code.
 
     NAME may be an instance, or a class that needs no arguments. It defaults to the name of
@@ -89,7 +87,7 @@ def _is_hearsay_file(file: Path) -> bool:
     return any(file.is_relative_to(part.resolve()) for part in Path(__file__).parents[1].iterdir())
 
 
-def instance_of(given: object, kind: type[Kind], option: str) -> Kind | None:
+def instance_of[Kind](given: object, kind: type[Kind], option: str) -> Kind | None:
     """Return ``given`` if it is a ``kind``, an instance if it is such a class, and else ``None``.
 
     Raises:

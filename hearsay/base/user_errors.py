@@ -5,7 +5,6 @@ from __future__ import annotations
 import ctypes
 import re
 import sys
-import sysconfig
 import threading
 import traceback
 import weakref
@@ -14,12 +13,10 @@ from contextlib import contextmanager, suppress
 from pathlib import Path
 from queue import Empty, SimpleQueue
 from types import CodeType, FrameType
-from typing import Any, Final, NamedTuple, TypeVar
+from typing import Any, Final, NamedTuple
 
 from hearsay.base.errors import BadInput
 from hearsay.base.installation import loader_error
-
-T = TypeVar("T")
 
 _HANG_SAMPLES: Final = 20
 """A call hangs if it is found running this many times in a row; a guess."""
@@ -44,7 +41,9 @@ Errors that do not derive from ``Exception``, such as ``SystemExit``, count as w
 
 _NOT_USER_CODE: Final = (
     str(Path(__file__).parents[1]),
-    str(Path(sysconfig.get_path("stdlib")).resolve()),
+    # If Python is started through a link, as under pyenv, tracebacks name the standard library by
+    # that link.  The file of one of its modules is spelled as they spell it.
+    str(Path(traceback.__file__).parent),
 )
 """Directories of code that the user did not write, besides every site-packages."""
 
@@ -111,7 +110,7 @@ def wrap_user_errors(label: str, function: Callable[..., object]) -> Iterator[No
     """
     try:
         yield
-    except (UserCodeFailed, KeyboardInterrupt, MemoryError, GeneratorExit):
+    except UserCodeFailed, KeyboardInterrupt, MemoryError, GeneratorExit:
         raise
     except BaseException as error:
         if is_internal_error(error, function):
@@ -125,7 +124,7 @@ def user_error_in(function: Callable[..., object], problem: str) -> UserCodeFail
     return UserCodeFailed(f"{problem} ({location})" if location else problem)
 
 
-def call_with_watchdog(work: Callable[[], T], label: str, seconds: float) -> T:
+def call_with_watchdog[T](work: Callable[[], T], label: str, seconds: float) -> T:
     """Do ``work`` in a thread; ``seconds`` limits each of its calls into user code, not the whole.
 
     Raises as ``WatchdogThread.run`` does.
@@ -145,7 +144,7 @@ class WatchdogThread:
     def __init__(self) -> None:
         self._thread: threading.Thread | None = None
 
-    def run(self, work: Callable[[], T], label: str, seconds: float) -> T:
+    def run[T](self, work: Callable[[], T], label: str, seconds: float) -> T:
         """Do ``work``, which may take long, but give up if one call into user code hangs.
 
         Raises:
@@ -191,7 +190,9 @@ def _serve(jobs: SimpleQueue[_Job | None]) -> None:
             del job  # It may refer to the ``WatchdogThread``.
 
 
-def _wait_for(results: SimpleQueue[T], thread: threading.Thread, label: str, seconds: float) -> T:
+def _wait_for[T](
+    results: SimpleQueue[T], thread: threading.Thread, label: str, seconds: float
+) -> T:
     previous, samples = None, 0
     while samples < _HANG_SAMPLES:
         try:
@@ -204,7 +205,7 @@ def _wait_for(results: SimpleQueue[T], thread: threading.Thread, label: str, sec
     raise UserCodeFailed(f"{label} did not return within {seconds:g} s ({blocked_at(thread)})")
 
 
-def call_with_timeout(function: Callable[..., T], *arguments: object, seconds: float) -> T:
+def call_with_timeout[T](function: Callable[..., T], *arguments: object, seconds: float) -> T:
     """Call ``function`` in a thread of its own and return its answer.
 
     Raises:

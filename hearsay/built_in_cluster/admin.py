@@ -116,7 +116,7 @@ class ClusterAdmin:
         )
         try:
             answer = await self._connections[node].request(request, STATUS_TIMEOUT_S)
-        except (NotConnected, NoAnswer, CodecError):
+        except NotConnected, NoAnswer, CodecError:
             return None
         return answer.body if isinstance(answer.body, Status) else None
 

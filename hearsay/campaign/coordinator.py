@@ -551,6 +551,6 @@ def _find_resumable(
             record = read_campaign(path)
             if resume_key(record) == resume_key(wanted) and not is_finished(path):
                 return CampaignDirectory(path), record
-        except (BadInput, CampaignLocked):
+        except BadInput, CampaignLocked:
             continue
     return None

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from collections.abc import Iterable
 from pathlib import Path
-from typing import TypeVar
 
 import msgspec
 
@@ -14,8 +13,6 @@ from hearsay.base.files import read_input
 from hearsay.base.names import FieldPath
 from hearsay.base.toml_lines import MalformedToml, line_of, parse
 from hearsay.histories.journal.validation import parse_validation_error
-
-Value = TypeVar("Value")
 
 
 class TomlFile:
@@ -31,7 +28,7 @@ class TomlFile:
         except UnicodeDecodeError as error:
             raise BadInput(f"{path}: not UTF-8: {error}") from error
 
-    def decode(self, kind: type[Value], durations: Iterable[tuple[str, str]] = ()) -> Value:
+    def decode[Value](self, kind: type[Value], durations: Iterable[tuple[str, str]] = ()) -> Value:
         """Decode the file as the type ``kind``; raise ``BadInput`` if it is malformed.
 
         ``durations`` has (table, key) for each number of seconds that may also be written as "5m".

@@ -15,7 +15,7 @@ from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import replace
 from itertools import pairwise, zip_longest
 from operator import attrgetter, itemgetter
-from typing import Final, NamedTuple, TypeVar
+from typing import Final, NamedTuple
 
 from hearsay.checker.raft.timeline import (
     FOLLOWER,
@@ -39,7 +39,6 @@ NO_ROLE: Final = ""
 
 NO_TERM: Final = -1
 
-T = TypeVar("T")
 
 _AT: Final = attrgetter("at")
 
@@ -218,7 +217,7 @@ def _role_changes(
     return [*restarts, *booted, *changed]
 
 
-def _change_points(values: Iterable[tuple[int, T]]) -> tuple[Point[T], ...]:
+def _change_points[T](values: Iterable[tuple[int, T]]) -> tuple[Point[T], ...]:
     """Return the changes among ``values``."""
     points: list[Point[T]] = []
     for at, value in values:

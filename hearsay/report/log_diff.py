@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from collections.abc import Iterator
-from os.path import commonprefix
 from typing import Final
 
 from msgspec import Struct
@@ -90,7 +89,10 @@ def _cut(text: str, other: str, length: int) -> str:
 
     This is its beginning, unless both begin alike.  Then the first difference is in the middle.
     """
-    shared = len(commonprefix((text, other)))  # noqa: RUF071  These are no paths.
+    shared = 0
+    while shared < min(len(text), len(other)) and text[shared] == other[shared]:
+        shared += 1
+
     start = shared - length // 2 if text != other and shared >= length else 0
     end = start + length
     return f"{'…' if start else ''}{text[start:end]}{'…' if end < len(text) else ''}"

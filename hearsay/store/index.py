@@ -255,7 +255,7 @@ class RunIndex:
         to_read: list[str] = []
         try:
             entries = list(os.scandir(self._root / folder))
-        except (PermissionError, FileNotFoundError):  # It is lost+found, say, or was just deleted.
+        except PermissionError, FileNotFoundError:  # It is lost+found, say, or was just deleted.
             entries, complete = [], False
         for entry in entries:
             name = f"{folder}/{entry.name}"

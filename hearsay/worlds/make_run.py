@@ -16,10 +16,10 @@ from hearsay.store.full_disk import describe_full_disk
 from hearsay.store.provenance import new_record
 from hearsay.store.store import RunDirectory, RunStore
 from hearsay.worlds.run_result import RunResult, analyze_run
-from hearsay.worlds.world import SILENT, Execution, P, PlanExecutor, RunWatcher
+from hearsay.worlds.world import SILENT, Execution, PlanExecutor, RunWatcher
 
 
-def make_run(
+def make_run[P: Plan](
     store: RunStore,
     world: PlanExecutor[P],
     plan: P,

@@ -6,25 +6,23 @@ import math
 import multiprocessing
 import os
 import signal
+import warnings
 from collections.abc import Callable, Generator, Iterable, Iterator
 from multiprocessing.connection import Connection, wait
-from typing import Any, Generic, Self, TypeVar
+from typing import Any, Self
 
 from hearsay.base.errors import EnvironmentFailure
 from hearsay.base.garbage_collection import relax_gc
 from hearsay.base.wall_clock import deadline_after
 from hearsay.system_under_test.programs.processes.parent import die_with_parent
 
-Item = TypeVar("Item")
-Result = TypeVar("Result")
-
 _POLL_INTERVAL_S = 0.25
 """How long the pool waits for a result before it calls ``on_tick``; a guess."""
 
 
-def imap_unordered(
+def imap_unordered[Item, Result](
     work: Callable[[Item], Result], items: Iterable[Item], jobs: int
-) -> Generator[tuple[Item, Result], None, None]:
+) -> Generator[tuple[Item, Result]]:
     """Apply ``work`` to ``items`` in ``jobs`` processes; yield (item, result) as each finishes.
 
     Closing the iterator kills the processes.  Raises the same errors as ``Pool.imap_unordered``.
@@ -33,7 +31,7 @@ def imap_unordered(
         yield from pool.imap_unordered(items)
 
 
-class Pool(Generic[Item, Result]):
+class Pool[Item, Result]:
     """A pool of ``jobs`` worker processes that apply the same function to items.
 
     The workers are killed when the ``with`` block ends or the calling process dies. A pool with
@@ -148,7 +146,7 @@ class WorkerDied(EnvironmentFailure):
         return f"{self.reason}, while doing {self._item}"
 
 
-class _Worker(Generic[Item, Result]):
+class _Worker[Item, Result]:
     """A forked process that works on one item at a time, and the pipe that leads to it."""
 
     def __init__(self, work: Callable[[Item], Result], timeout_s: Callable[[Item], float]) -> None:
@@ -162,7 +160,10 @@ class _Worker(Generic[Item, Result]):
         self._process = context.Process(
             target=_serve, args=(work, child_end, os.getpid()), daemon=True
         )
-        self._process.start()
+        # Python warns of any fork in a process with threads, such as those of pytest-xdist.  Where
+        # warnings are errors, that would end the campaign, although the worker has started.
+        with warnings.catch_warnings(action="ignore", category=DeprecationWarning):
+            self._process.start()
         child_end.close()
 
     def kill_if_overdue(self) -> None:

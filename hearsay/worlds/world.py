@@ -10,7 +10,7 @@ import math
 from collections.abc import Callable, Collection, Mapping
 from contextlib import AbstractContextManager, nullcontext
 from dataclasses import dataclass, field
-from typing import Any, Final, NamedTuple, Protocol, TypeVar
+from typing import Any, Final, NamedTuple, Protocol
 
 from hearsay.analysis.checks import Evidence
 from hearsay.analysis.progress import CHECK_SECONDS, CheckProgress
@@ -33,9 +33,6 @@ from hearsay.system_under_test.interface.system import System
 from hearsay.workloads.base import Workload
 from hearsay.worlds.run_result import RunResult
 
-P = TypeVar("P", bound=Plan)
-P_contra = TypeVar("P_contra", bound=Plan, contravariant=True)
-
 RANDOM: Final = "random"
 """The explorer that leaves a simulated run as its seed chose it."""
 
@@ -45,14 +42,14 @@ class CreateRun(Protocol):
         """Create a run's directory; ``simulation`` has the simulator's settings, if it is one."""
 
 
-class PlanExecutor(Protocol[P_contra]):
+class PlanExecutor[P: Plan](Protocol):
     """The part of a world that ``make_run`` needs."""
 
-    def execute(self, plan: P_contra, create_run: CreateRun, watcher: RunWatcher) -> Execution:
+    def execute(self, plan: P, create_run: CreateRun, watcher: RunWatcher) -> Execution:
         """Let the nodes, the clients and the nemesis do what ``plan`` says."""
 
 
-class World(PlanExecutor[P], Protocol[P]):
+class World[P: Plan](PlanExecutor[P], Protocol):
     """Plans, executes and simplifies runs; ``P`` is the type of its plans."""
 
     def plan(self, seed: int, given: GivenOptions, objects: UserObjects = NO_OBJECTS) -> P:
@@ -215,7 +212,7 @@ class Breakpoint(NamedTuple):
     debug: Callable[[], None]
 
 
-class Simulator(World[P], Protocol[P]):
+class Simulator[P: Plan](World[P], Protocol):
     """A world in virtual time, where the same seed gives the same run.
 
     Attributes:

@@ -92,7 +92,7 @@ def convert(data: Any, kind: Any) -> Any:
 def _each_to_json(parts: Any) -> Any:
     """Translate each part; return ``parts`` itself if none has changed."""
     translated = list(map(to_json, parts))
-    return parts if all(map(is_, translated, parts)) else translated
+    return parts if all(map(is_, translated, parts, strict=True)) else translated
 
 
 def _encode_tagged(value: Any) -> Any:
@@ -169,9 +169,9 @@ def _restore_values(checked: Any, data: Any) -> Any:
         case Txn(key=key, micro=micro):
             if any(map(_is_user_call, data["micro"])):
                 raise ValueError("a step of a transaction must be a stock call")
-            return Txn(key, tuple(map(_restore_values, micro, data["micro"])))
+            return Txn(key, tuple(map(_restore_values, micro, data["micro"], strict=True)))
         case tuple():
-            return tuple(map(_restore_values, checked, data))
+            return tuple(map(_restore_values, checked, data, strict=True))
         case Struct():
             names = (name for name in checked.__struct_fields__ if name in data)
             return structs.replace(

@@ -9,6 +9,7 @@ from __future__ import annotations
 import copy
 import dataclasses
 import math
+from annotationlib import Format, get_annotations
 from collections.abc import Hashable, Iterable, Mapping, Set
 from typing import Any, Final, NoReturn
 
@@ -144,7 +145,7 @@ def unpacking_hint(intended: Ok) -> str:
 def call_class_error(kind: type[Call]) -> str | None:
     """Return what keeps ``kind`` from being a user's call, if anything."""
     # A subclass inherits the mark of a dataclass, but its own fields need the decorator.
-    declares_fields = bool(kind.__annotations__)
+    declares_fields = bool(get_annotations(kind, format=Format.FORWARDREF))
     is_decorated = "__dataclass_params__" in vars(kind)
     if (declares_fields and not is_decorated) or not dataclasses.is_dataclass(kind):
         return "is not a dataclass"

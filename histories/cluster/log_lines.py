@@ -167,7 +167,7 @@ def _parse_json(line: str) -> dict[str, Any]:
     """Return the fields of a JSON log line; any other line has none."""
     try:
         return msgspec.json.decode(line, type=dict[str, Any])
-    except (ValueError, RecursionError):  # msgspec's errors are ValueErrors, too.
+    except ValueError, RecursionError:  # msgspec's errors are ValueErrors, too.
         return {}
 
 

@@ -203,7 +203,7 @@ def read_header(path: Path) -> JournalHeader | None:
         return parse_header(line)
     try:
         return msgspec.json.decode(line, type=JournalHeader)
-    except (msgspec.DecodeError, RecursionError):
+    except msgspec.DecodeError, RecursionError:
         return None
 
 

@@ -73,7 +73,7 @@ def read_partial_trace(path: Path, node: str) -> PartialTrace:
         """Decode the line that the loop below has reached, ``number``; note it if it is torn."""
         try:
             fields = msgspec.json.decode(line, type=dict[str, Any])
-        except (msgspec.DecodeError, UnicodeDecodeError):
+        except msgspec.DecodeError, UnicodeDecodeError:
             rest = _event_after_tear(line)
             if rest is None and not _is_unclosed_object(line):
                 raise  # It is malformed, and not torn.
@@ -134,7 +134,7 @@ def _event_after_tear(line: bytes) -> bytes | None:
 def _is_event(text: bytes) -> bool:
     try:
         msgspec.json.decode(text)
-    except (msgspec.DecodeError, UnicodeDecodeError):
+    except msgspec.DecodeError, UnicodeDecodeError:
         return False
     return _EVENT_TYPE.search(text) is not None
 

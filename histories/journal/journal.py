@@ -13,7 +13,7 @@ from functools import cache
 from io import BytesIO
 from pathlib import Path
 from types import TracebackType
-from typing import Final, Self, TypeVar
+from typing import Final, Self
 
 import msgspec
 from msgspec import Struct
@@ -316,16 +316,13 @@ def _decode_block_fast(block: bytes) -> list[Event] | None:
     """
     try:
         events = _event_decoder().decode_lines(block)
-    except (msgspec.DecodeError, UnicodeDecodeError, RecursionError):
+    except msgspec.DecodeError, UnicodeDecodeError, RecursionError:
         return None
     is_our_spelling = len(block) <= LINE_BYTES_MAX and _ENCODER.encode_lines(events) == block
     return events if is_our_spelling and JournalHeader not in map(type, events) else None
 
 
-EventType = TypeVar("EventType")
-
-
-def decode_line(
+def decode_line[EventType](
     decode: Callable[[bytes], EventType], line: bytes, file: str, number: int
 ) -> EventType:
     """Return ``decode(line)``; raise ``MalformedHistory``, with the location, on an error."""
@@ -350,7 +347,7 @@ class _Version(msgspec.Struct):
 def _require_schema(line: bytes, file: str) -> None:
     try:
         version = msgspec.json.decode(line, type=_Version).schema_version
-    except (msgspec.DecodeError, UnicodeDecodeError, RecursionError):
+    except msgspec.DecodeError, UnicodeDecodeError, RecursionError:
         return  # decoding the line as an event gives the better error
     if version is not None and version > SCHEMA_VERSION:
         raise MalformedHistory(

@@ -85,7 +85,7 @@ class DeadlineHandler:
             return self._decide(call)
         except PermissionError:
             raise  # The wait would ignore the fault.
-        except (OSError, struct.error, ValueError):  # The kernel finds the error, too.
+        except OSError, struct.error, ValueError:  # The kernel finds the error, too.
             return None
 
     def _decide(self, call: SystemCall) -> Decision:

@@ -5,7 +5,7 @@ from __future__ import annotations
 import random
 from collections.abc import Awaitable, Callable, Collection, Mapping, Sequence
 from dataclasses import dataclass
-from typing import TypeVar, assert_never
+from typing import assert_never
 
 from hearsay.base.names import NodeId
 from hearsay.nemesis.conditions import Link
@@ -28,8 +28,6 @@ from hearsay.nemesis.faults.target import (
 )
 from hearsay.nemesis.injection.client_quorum import for_client_quorum
 from hearsay.nemesis.injection.outage import Outage
-
-_Result = TypeVar("_Result")
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -269,7 +267,7 @@ async def heal_all(controls: Controls) -> str:
     return "; ".join(filter(None, messages))
 
 
-async def _collect_error(step: Awaitable[_Result], errors: list[Exception]) -> _Result | None:
+async def _collect_error[Result](step: Awaitable[Result], errors: list[Exception]) -> Result | None:
     try:
         return await step
     # An error in one step must not keep the others from being tried; ``heal_all`` raises them all.

@@ -36,7 +36,7 @@ _RETRY_INTERVAL_S: Final = 0.25
 _LEADER_INTERVAL_S: Final = 0.05
 """How often a transfer looks whether its wait is over."""
 
-_FaultGenerator: TypeAlias = Generator[object, None, object] | AsyncGenerator[object, None]
+_FaultGenerator: TypeAlias = Generator[object, None, object] | AsyncGenerator[object]
 
 
 @dataclass(frozen=True, slots=True)
@@ -308,7 +308,7 @@ def _next(generator: Generator[object, None, object]) -> tuple[bool, object]:
         return False, end.value
 
 
-async def _anext(generator: AsyncGenerator[object, None]) -> tuple[bool, object]:
+async def _anext(generator: AsyncGenerator[object]) -> tuple[bool, object]:
     try:
         return True, await anext(generator)
     except StopAsyncIteration:

@@ -103,7 +103,7 @@ class LinkCounts(Struct):
     straggled: int = 0
 
     def __sub__(self, other: LinkCounts) -> LinkCounts:
-        return LinkCounts(*map(operator.sub, astuple(self), astuple(other)))
+        return LinkCounts(*map(operator.sub, astuple(self), astuple(other), strict=True))
 
 
 class LinkState:

@@ -13,7 +13,7 @@ from contextlib import contextmanager
 from functools import cache
 from itertools import starmap
 from pathlib import Path
-from typing import Final, Literal, NamedTuple, TypeVar
+from typing import Final, Literal, NamedTuple
 
 from hearsay.base.mounts import translate_path
 from hearsay.base.units import SECOND
@@ -91,8 +91,6 @@ _IOCB: Final = struct.Struct("=12xIH2xIQQq")
 """Of a ``struct iocb``: the flags, the operation, the descriptor, the data, length and offset."""
 _IOCBS_MAX: Final = 1 << 16
 _IOCB_COMMANDS: Final = {1: "pwrite64", 2: "fsync", 3: "fdatasync", 8: "pwritev"}
-
-_T = TypeVar("_T")
 
 
 class SideEffect(NamedTuple):
@@ -291,7 +289,7 @@ class SystemCall:
                     yield SystemCall(name, self.tid, (*arguments, 0, flags), is_aio=True)
         except PermissionError:
             raise  # A sync would go unnoticed.
-        except (OSError, struct.error):  # The kernel stops at a bad address, too.
+        except OSError, struct.error:  # The kernel stops at a bad address, too.
             return
 
     def has_returned(self) -> bool:
@@ -361,7 +359,7 @@ class SystemCall:
         fd = self.descriptor
         return self.paths[0] if fd is None else f"/proc/{self.tid}/fd/{fd}"
 
-    def with_proc_access(self, read: Callable[[], _T]) -> _T:
+    def with_proc_access[T](self, read: Callable[[], T]) -> T:
         """Return ``read()``, which looks at the caller in /proc; if denied, retry as its user."""
         try:
             return read()

@@ -53,7 +53,7 @@ OPLOG_WINDOW_S = 10
 
 
 class Client:
-    def __init__(self, node: Node, system: "MongoDB") -> None:
+    def __init__(self, node: Node, system: MongoDB) -> None:
         self.names = {node.address_of(name): name for name in node.members}
         self.mongo = connect_replica_set(node, serverSelectionTimeoutMS=500, socketTimeoutMS=5000)
         self.documents = self.mongo.hearsay.get_collection(

@@ -38,7 +38,7 @@ class Deposed(Exception):
 
 
 class Client(postgres.Client):
-    def __init__(self, node: Node, system: "PostgresWithFailover") -> None:
+    def __init__(self, node: Node, system: PostgresWithFailover) -> None:
         self.node, self.system = node, system
         super().__init__(node, system.primary_of(node), system.isolation, system.reads)
 

@@ -157,9 +157,9 @@ class RedisWithSentinel(Replicated):
         """Say what is amiss, until all nodes follow one master and Sentinels know each other."""
         masters = 0
         for node in nodes:
-            with connect_direct(node) as server, connect_direct(node, "sentinel") as sentinel:
+            with connect_direct(node) as server, connect_direct(node, "sentinel") as monitor:
                 replication = server.info("replication")
-                sentinels = sentinel.execute_command("SENTINEL SENTINELS", "hearsay")
+                sentinels = monitor.execute_command("SENTINEL SENTINELS", "hearsay")
             if replication["role"] == "master":
                 masters += 1
             elif replication["master_link_status"] != "up":
@@ -185,8 +185,8 @@ class RedisWithSentinel(Replicated):
     @fault
     def fail_over(self, node: Node) -> None:
         """The node's Sentinel promotes a replica, without asking the master or other Sentinels."""
-        with connect_direct(node, "sentinel") as sentinel:
-            sentinel.execute_command("SENTINEL FAILOVER", "hearsay")
+        with connect_direct(node, "sentinel") as monitor:
+            monitor.execute_command("SENTINEL FAILOVER", "hearsay")
 
 
 def connect_direct(node: Node, port: str = "redis") -> Any:

@@ -7,18 +7,16 @@ from collections.abc import (
     Callable,
 )
 from dataclasses import dataclass
-from typing import Any, Final, TypeVar, overload
-
-Method = TypeVar("Method", bound=Callable[..., object])
+from typing import Any, Final, overload
 
 _TARGET_ATTRIBUTE: Final = "__hearsay_target__"
 
 
 @overload
-def fault(method: Method, /) -> Method: ...
+def fault[Method: Callable[..., object]](method: Method, /) -> Method: ...
 @overload
-def fault(*, target: str = "any") -> Callable[[Method], Method]: ...
-def fault(
+def fault[Method: Callable[..., object]](*, target: str = "any") -> Callable[[Method], Method]: ...
+def fault[Method: Callable[..., object]](
     method: Method | None = None, /, *, target: str = "any"
 ) -> Method | Callable[[Method], Method]:
     '''Make a method of your ``System`` a kind of fault, which is planned and healed like any other.

@@ -151,7 +151,7 @@ def _source_location(owner: type, name: str) -> str:
     """Return the file and line at which ``owner`` defines ``name``, as far as they are known."""
     try:
         lines, first = inspect.getsourcelines(owner)
-    except (OSError, TypeError):
+    except OSError, TypeError:
         return "in a class without a source file"
     found = (
         index for index, line in enumerate(lines) if re.match(rf"\s+(async )?(def )?{name}\b", line)

@@ -7,7 +7,7 @@ import subprocess
 from collections.abc import Mapping
 from dataclasses import dataclass, field, replace
 from pathlib import Path
-from typing import Final, TypeVar
+from typing import Final
 
 from hearsay.histories.cluster.assertions import without_sdk_banner
 from hearsay.histories.cluster.log_lines import without_escapes
@@ -19,8 +19,6 @@ from hearsay.system_under_test.programs.processes.guard import guarded
 from hearsay.system_under_test.programs.processes.ports import LOOPBACK
 from hearsay.system_under_test.programs.processes.users import subprocess_user_args
 from hearsay.system_under_test.programs.program_pool import ProgramPool
-
-Value = TypeVar("Value")
 
 LOG_FILE: Final = "server.log"
 """The file in a node's directory that receives the node's output."""
@@ -184,7 +182,7 @@ class Node:
         return without_sdk_banner(result.stdout)
 
 
-def _lookup_port(ports: Mapping[str, Value], name: str | None) -> Value:
+def _lookup_port[Value](ports: Mapping[str, Value], name: str | None) -> Value:
     """Return ``ports[name]``, or the first value of ``ports`` if ``name`` is ``None``."""
     if name is None:
         return next(iter(ports.values()))

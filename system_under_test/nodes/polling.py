@@ -14,7 +14,7 @@ from collections.abc import (
 )
 from contextlib import suppress
 from dataclasses import dataclass, field
-from typing import Final, NamedTuple, Protocol, TypeAlias, TypeVar
+from typing import Final, NamedTuple, Protocol, TypeAlias
 
 from hearsay.base.names import NodeId
 from hearsay.base.tasks import spawn
@@ -41,8 +41,7 @@ from hearsay.system_under_test.nodes.log_order import DisorderTracker
 from hearsay.system_under_test.nodes.poll_answers import InvalidPollAnswer, parse_log, parse_status
 from hearsay.system_under_test.nodes.user_code.guarded import QUERY_TIMEOUT_S, GuardedSystem
 
-T = TypeVar("T")
-_Statuses: TypeAlias = Generator[object, None, None] | AsyncGenerator[object, None]
+_Statuses: TypeAlias = Generator[object] | AsyncGenerator[object]
 
 # The times and limits of this module are guesses.
 INTERVAL_NS: Final = SECOND // 10
@@ -365,7 +364,7 @@ class Poller:
             error = user_error_in(self._guarded.method("log"), problem)
             self._guarded.report_fatal_user_error(str(error))
 
-    async def _ask_and_parse(
+    async def _ask_and_parse[T](
         self, name: str, member: PolledNode, parse: Callable[[object], T]
     ) -> T | None:
         """Return the answer of the method ``name``, or ``None``; a bug in it ends the run."""

@@ -109,7 +109,7 @@ def test_nothing_observed_is_never_valid(requested: CheckOptions, files: list[Pa
     for path in files:
         try:
             code = code_of(path, requested)
-        except (BadInput, HistoryError):
+        except BadInput, HistoryError:
             continue  # The check rejected the history as one of another workload.
         result += 1
         assert code is not ExitCode.VALID, path.read_text()

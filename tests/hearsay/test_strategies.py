@@ -33,7 +33,7 @@ def test_no_schedule_breaks_the_built_in_cluster(
     pytestconfig: pytest.Config, data: st.DataObject, nodes: int, seed: int
 ) -> None:
     """``nox -s schedules`` runs this with 100 new examples."""
-    options = SIMULATED | {"nodes": nodes}
+    options: dict[str, Any] = SIMULATED | {"nodes": nodes}
     store = pytestconfig.rootpath / pytestconfig.getoption("--hearsay-store")
     run = hearsay.run(schedule=data.draw(schedules(**options)), seed=seed, store=store, **options)
     event(run.word)
@@ -43,7 +43,7 @@ def test_no_schedule_breaks_the_built_in_cluster(
 
 @pytest.mark.soak
 def test_a_planted_bug_is_found_and_shrunk_to_one_kill(tmp_path: Path) -> None:
-    options = SIMULATED | {"workload": "register", "time": 4, "store": tmp_path}
+    options: dict[str, Any] = SIMULATED | {"workload": "register", "time": 4, "store": tmp_path}
     options["seed"] = 2  # With some seeds, nodes also crash without a planned fault.
 
     def fails(schedule: Schedule) -> bool:

@@ -11,3 +11,9 @@ def test_many_equal_elements_of_a_queue_have_one_order() -> None:
     history = parse_history("\n".join(lines))
     candidates = initial_candidates(history, {"enqueue", "dequeue"}, in_real_time=True)
     assert candidates["q"].values == ((7,) * 20,)
+
+
+def test_an_element_that_is_read_before_its_removal_was_in_the_set() -> None:
+    history = parse_history("0: read s -> [7] [0, 1]\n0: remove s 7 -> true [2, 3]")
+    candidates = initial_candidates(history, {"add", "remove", "read"}, in_real_time=True)
+    assert candidates["s"].values == ((7,),)

@@ -67,7 +67,7 @@ def _install(user: UnprivilegedUser, wheel: Path, folder: Path) -> tuple[Path, P
             user.run(python, "-m", "venv", venv)
             # Not by requirements.lock: its versions may have no wheels for a new Python.
             run(*pip, "download", "--only-binary", ":all:", "--dest", wheels, wanted, *TOOLS)
-        except (OSError, subprocess.SubprocessError):
+        except OSError, subprocess.SubprocessError:
             print(f"cannot use {python}; trying the next Python", flush=True)
             continue
         user.run(*pip, "install", "--no-index", "--no-cache-dir", "-f", wheels, wanted)
@@ -87,7 +87,6 @@ def _pythons(folder: Path) -> Iterator[Path]:
             for minor in range(int(version.split(".")[1]) - 1, sys.version_info.minor, -1):
                 yield _fetch(tool, f"3.{minor}", folder)
     yield Path(sys.executable).resolve()
-    yield Path("/usr/bin/python3")
 
 
 def _fetch(tool: str, version: str, folder: Path) -> Path:

@@ -7,7 +7,7 @@ from dataclasses import dataclass, replace
 from functools import partial
 from itertools import islice
 from pathlib import Path
-from typing import Final, TypeVar
+from typing import Final
 
 import msgspec
 from rich.console import Console
@@ -46,9 +46,6 @@ TRANSCRIPTS: Final = Path(__file__).parent / "transcripts"
 
 STRATEGIES: Final = "random,pairs"
 """The default of ``--explore``. Each of the two finds bugs that the other misses."""
-
-Item = TypeVar("Item")
-Result = TypeVar("Result")
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -118,7 +115,7 @@ def _follow(bug: str) -> bool:
     return check_schedule(schedule, CATALOGUE) == (CATALOGUE[bug].revealed_by, ())
 
 
-def _spread(
+def _spread[Item, Result](
     console: Console,
     doing: str,
     work: Callable[[Item], Result],

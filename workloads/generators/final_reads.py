@@ -11,7 +11,7 @@ from __future__ import annotations
 
 from collections.abc import Hashable, Iterable, Sequence
 from dataclasses import dataclass, replace
-from typing import Final, TypeVar
+from typing import Final
 
 from hearsay.base.units import Nanos
 from hearsay.histories.calls.call import ABORT_KEY, Call, Ok, Poll, Read, Scan, StockCall, Txn
@@ -60,8 +60,6 @@ EMPTY_STREAK_MAX_NS: Final = 200_000_000
 
 TRIES_MAX: Final = 3
 """The most times that a single final call is made until it is answered."""
-
-Item = TypeVar("Item")
 
 
 def reads_of(calls: Sequence[Call]) -> tuple[Call, ...]:
@@ -122,7 +120,7 @@ def last_offset(messages: object) -> int | None:
             return None
 
 
-def sample_order(latest_first: Iterable[Item]) -> tuple[Item, ...]:
+def sample_order[Item](latest_first: Iterable[Item]) -> tuple[Item, ...]:
     """Return the items with all but the ``RECENT_KEYS`` first ones shuffled.
 
     Reads that run out of time then cover the whole run. The number of items is the seed.

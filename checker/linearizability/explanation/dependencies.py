@@ -26,7 +26,7 @@ from typing import Final
 from msgspec import Struct
 
 from hearsay.base.units import Nanos
-from hearsay.checker.interface.model import ElementModel, Model, State, ValueModel, is_value_model
+from hearsay.checker.interface.model import ElementModel, Model, ValueModel, is_value_model
 from hearsay.checker.models.locks import FencedMutex, Mutex, OwnedMutex, ReentrantMutex, Semaphore
 from hearsay.checker.models.text import Text, text_of
 from hearsay.histories.calls.call import Acquire, Append, Failed, Ok, Read, Release, Write
@@ -36,7 +36,7 @@ from hearsay.histories.op import FOREVER, Op, answer_of
 _MIN_TIME: Final = Nanos(-(2**63))
 
 
-def dependencies(ops: Sequence[Op], model: Model[State]) -> list[list[int]]:
+def dependencies[State](ops: Sequence[Op], model: Model[State]) -> list[list[int]]:
     """Return the dependency graph: entry ``i`` lists the positions that ``ops[i]`` depends on.
 
     For models with elements or texts, entries from ``len(ops)`` on are extra nodes, one per element
@@ -55,7 +55,7 @@ def dependencies(ops: Sequence[Op], model: Model[State]) -> list[list[int]]:
     return _all_mutators(ops, model)
 
 
-def _has_independent_holds(ops: Sequence[Op], model: Model[State]) -> bool:
+def _has_independent_holds[State](ops: Sequence[Op], model: Model[State]) -> bool:
     """Return whether ``model`` is a lock, and each owner releases only what it has acquired."""
     if isinstance(model, Mutex):  # Anybody may release it.
         return _all_alternate(ops)
@@ -188,7 +188,7 @@ def _alternate(ops: Sequence[Op]) -> bool:
     return all(isinstance(op.outcome, Ok) for op in ops[:-1])
 
 
-def _all_mutators(ops: Sequence[Op], model: Model[State]) -> list[list[int]]:
+def _all_mutators[State](ops: Sequence[Op], model: Model[State]) -> list[list[int]]:
     mutators = [
         position
         for position, op in enumerate(ops)

@@ -17,7 +17,7 @@ from typing import Final, TypeAlias
 
 from hearsay.checker import symptoms
 from hearsay.checker.interface.base import Budget
-from hearsay.checker.interface.model import Model, State
+from hearsay.checker.interface.model import Model
 from hearsay.checker.linearizability.answer import SearchCounterexample
 from hearsay.checker.linearizability.explanation.explain import (
     READABLE_OPS_MAX,
@@ -41,7 +41,7 @@ _EXPLAINED_MAX: Final = 100
 """At most this many keys are explained in the search for the earliest violation; a guess."""
 
 
-def explain_violations(
+def explain_violations[State](
     history: History,
     proofs: Mapping[str, _Proof],
     parts: Mapping[str, History],
@@ -82,7 +82,7 @@ def explain_violations(
     return list(map(_as_loss_if_not_stale, _padded_to(explained, len(violations)) + others))
 
 
-def _explain_earliest(
+def _explain_earliest[State](
     history: History,
     violations: Mapping[str, _Proof],
     parts: Mapping[str, History],
@@ -125,7 +125,7 @@ def _noticed_at(proof: _Proof) -> int:
     return max((op.completed for op in ops if op.completed != FOREVER), default=0)
 
 
-def _explain(
+def _explain[State](
     key: str, part: History, proof: _Proof, model: Model[State], budget: Budget
 ) -> Anomaly:
     """Return the anomaly of one key, with the smallest proof that can be found."""
@@ -141,7 +141,7 @@ def _explain(
     return _shorten(found, key, part, model, budget) if is_too_long else found
 
 
-def _shorten(
+def _shorten[State](
     found: Anomaly, key: str, part: History, model: Model[State], budget: Budget
 ) -> Anomaly:
     """Show only the ops around the impossible answer, if the ones before it have a known order."""

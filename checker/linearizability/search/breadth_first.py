@@ -26,10 +26,10 @@ from __future__ import annotations
 
 from collections.abc import Hashable, Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
-from typing import Final, Generic, TypeAlias, TypeVar
+from typing import Final
 
 from hearsay.checker.interface.base import Budget
-from hearsay.checker.interface.model import Inconsistent, Model, State
+from hearsay.checker.interface.model import Inconsistent, Model
 from hearsay.checker.linearizability.answer import (
     Answer,
     DeadEnd,
@@ -63,7 +63,7 @@ _STATES_PER_DEADLINE_CHECK: Final = 256
 """The search asks whether its time is up after this many configurations; a guess."""
 
 
-def search_breadth_first(
+def search_breadth_first[State](
     ops: Sequence[Op], model: Model[State], budget: Budget
 ) -> Answer[SearchCounterexample]:
     """Decide whether the operations of one object are linearizable.
@@ -86,7 +86,7 @@ def search_breadth_first(
     return search.run(relevant, predecessors)
 
 
-class IncrementalSearch(Generic[State]):
+class IncrementalSearch[State]:
     """An incremental form of the search, fed one event at a time while the history still grows.
 
     Events must come in time order; at equal times, invocations come first. The caller must hold an
@@ -146,13 +146,12 @@ class _Entry:
     trail: Trail
 
 
-_StateT = TypeVar("_StateT", bound=Hashable)
-_Frontier: TypeAlias = dict[tuple[_StateT, int], list[_Entry]]
+type _Frontier[State] = dict[tuple[State, int], list[_Entry]]
 """A set of configurations, grouped by (state, bitmask of linearized mutators)."""
 
 
 @dataclass(slots=True)
-class _Expansion(Generic[State]):
+class _Expansion[State]:
     """The working data for one op's completion, when every configuration must linearize that op.
 
     ``bit`` stands for that op. ``including`` holds the configurations that have linearized it, and
@@ -170,7 +169,7 @@ class _OutOfBudget(Exception):
         self.cause = cause
 
 
-class _Search(Generic[State]):
+class _Search[State]:
     """The configurations that explain the events so far, and the ops that are open.
 
     A configuration is passed as ``state, done, entry``, where ``done`` is the bitmask of the open

@@ -6,7 +6,7 @@ from collections.abc import Hashable, Sequence
 from typing import Any, Final, TypeAlias
 
 from hearsay.base.units import Nanos
-from hearsay.checker.interface.model import Inconsistent, Model, State, ValueModel, is_value_model
+from hearsay.checker.interface.model import Inconsistent, Model, ValueModel, is_value_model
 from hearsay.checker.models.locks import Mutex
 from hearsay.histories.calls.call import Call, Failed, MicroOp, Ok, Txn, fields_of
 from hearsay.histories.calls.values import fast_value_key, value_key
@@ -78,11 +78,11 @@ def unwind(trail: Trail) -> list[Op]:
     return ops[::-1]
 
 
-def kind_of(op: Op, model: Model[State]) -> Hashable:
+def kind_of[State](op: Op, model: Model[State]) -> Hashable:
     """Return a key that ops share if they have the same call and answer; 1 differs from True."""
     answer = tuple(map(fast_value_key, op.outcome.values)) if isinstance(op.outcome, Ok) else None
     # Anybody may release a plain mutex, so the owner in its calls makes no difference.
-    call = type(op.call) if type(model) is Mutex else call_key(op.call)
+    call: object = type(op.call) if type(model) is Mutex else call_key(op.call)
     return call, answer
 
 
@@ -93,7 +93,7 @@ def call_key(call: Call | MicroOp) -> Hashable:
     return type(call), *map(value_key, fields_of(call).values())
 
 
-def relevant_ops(ops: Sequence[Op], model: Model[State]) -> list[Op]:
+def relevant_ops[State](ops: Sequence[Op], model: Model[State]) -> list[Op]:
     """Return the answered ops, and the indeterminate ones whose effect may be noticed."""
     answered = [op for op in ops if isinstance(op.outcome, Ok)]
     indeterminate = [

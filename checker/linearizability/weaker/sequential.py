@@ -18,14 +18,13 @@ from dataclasses import dataclass, replace
 from enum import Enum, auto
 from graphlib import CycleError, TopologicalSorter
 from itertools import pairwise
-from typing import Any, Final, Generic, NamedTuple
+from typing import Any, Final, NamedTuple
 
 from hearsay.checker.interface.base import Budget, count_observations
 from hearsay.checker.interface.initial_state import initial_states
 from hearsay.checker.interface.model import (
     Inconsistent,
     Model,
-    State,
     ValueModel,
     is_value_model,
     object_key,
@@ -72,7 +71,7 @@ class _Result(Enum):
         return self in {_Result.CONSISTENT, _Result.VIOLATED}
 
 
-def check_sequential(history: History, model: Model[State], budget: Budget) -> Verdict:
+def check_sequential[State](history: History, model: Model[State], budget: Budget) -> Verdict:
     """Search for one order in which each key behaves as ``model`` and process order is kept.
 
     The order has all answered operations and some of the indeterminate ones.  An indeterminate
@@ -119,7 +118,7 @@ def _round_budgets(budget: Budget) -> list[Budget]:
     return [budget.with_states_max(_FIRST_ROUND_STATES_MAX), budget]
 
 
-def _invalid_verdict(
+def _invalid_verdict[State](
     history: History, model: Model[State], suspects: Container[int], budget: Budget
 ) -> Verdict:
     """Find a small proof; begin with the ops whose indices are ``suspects``, if they suffice."""
@@ -134,7 +133,7 @@ def _invalid_verdict(
     return conclude([anomaly], count_observations(history))
 
 
-def _is_linearizable(history: History, model: Model[State], budget: Budget) -> bool:
+def _is_linearizable[State](history: History, model: Model[State], budget: Budget) -> bool:
     """Return whether each key has a linearization, and these fit into one order of all operations.
 
     They always fit (Herlihy & Wing 1990, theorem 1), unless operations touch in time: then each key
@@ -161,7 +160,7 @@ def _is_linearizable(history: History, model: Model[State], budget: Budget) -> b
 
 
 @dataclass(frozen=True, slots=True)
-class _Configuration(Generic[State]):
+class _Configuration[State]:
     """A configuration: how many ops of each process are done, and the state of each key."""
 
     done: tuple[int, ...]
@@ -179,7 +178,7 @@ class _Prerequisite(NamedTuple):
     op_count: int
 
 
-class _Search(Generic[State]):
+class _Search[State]:
     """A depth-first search for an interleaving of ``programs``, the ops of each process."""
 
     def __init__(
@@ -307,7 +306,7 @@ class _Search(Generic[State]):
         )
 
 
-class _Oracle(Generic[State]):
+class _Oracle[State]:
     """Tells a ``Reduction`` whether a subset of the operations violates sequential consistency."""
 
     def __init__(self, history: History, model: Model[State], budget: Budget) -> None:
@@ -348,7 +347,7 @@ class _Oracle(Generic[State]):
         return self._work > _SHRINKING_WORK_MAX or self._budget.deadline()
 
 
-def _sources(ops: Sequence[Op], model: Model[State]) -> list[list[int]]:
+def _sources[State](ops: Sequence[Op], model: Model[State]) -> list[list[int]]:
     """Return for each op the positions of all ops that its answer may depend on."""
     if is_value_model(model):
         return _writers_of_values_seen(ops, model)
@@ -364,7 +363,7 @@ def _writers_of_values_seen(ops: Sequence[Op], model: ValueModel) -> list[list[i
     return [writers.get(key_and_value, []) for key_and_value in seen]
 
 
-def _mutators_of_same_object(ops: Sequence[Op], model: Model[State]) -> list[list[int]]:
+def _mutators_of_same_object[State](ops: Sequence[Op], model: Model[State]) -> list[list[int]]:
     mutators: dict[str, list[int]] = {}
     for position, op in enumerate(ops):
         if not model.observes_only(op.call, answer_of(op)):

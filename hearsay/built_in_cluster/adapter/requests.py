@@ -279,7 +279,7 @@ def outcome_of_log_read(dropped: int, entries: Iterable[Any]) -> Outcome:
     """
     try:
         return Ok((dropped, *map(_element, entries)))
-    except (AttributeError, ValueError, TypeError, KeyError):
+    except AttributeError, ValueError, TypeError, KeyError:
         return Indeterminate("malformed answer: a log entry is not in this workload's format")
 
 

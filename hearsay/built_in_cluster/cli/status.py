@@ -129,7 +129,7 @@ async def _query_status(
     message = Message("status", node, request, Term(0), (), GetStatus())
     try:
         answer = await connections.request(message, STATUS_TIMEOUT_S)
-    except (NotConnected, NoAnswer, CodecError):
+    except NotConnected, NoAnswer, CodecError:
         return None
     return answer.body if isinstance(answer.body, Status) else None
 

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass
-from typing import TypeVar
 
 from hearsay.checker.raft.timeline import Point, cluster_timeline, value_at
 from hearsay.histories.cluster.trace import (
@@ -15,9 +14,6 @@ from hearsay.histories.cluster.trace import (
     Truncated,
 )
 from hearsay.histories.text.formatting import join_names
-
-T = TypeVar("T")
-E = TypeVar("E", bound=NodeEvent)
 
 
 @dataclass(frozen=True, slots=True)
@@ -38,7 +34,9 @@ class ClusterTraces:
         self.traces = traces
         self.timeline = cluster_timeline(traces, points_max=None)
 
-    def events(self, node: str, kind: type[E], since_ns: int, until_ns: int) -> list[E]:
+    def events[E: NodeEvent](
+        self, node: str, kind: type[E], since_ns: int, until_ns: int
+    ) -> list[E]:
         """Return the events of one kind that ``node`` recorded in [since, until]."""
         trace = self.traces.get(node, ())
         return [
@@ -90,7 +88,7 @@ def replay_log(events: Iterable[NodeEvent]) -> dict[int, int]:
     return log
 
 
-def last_change_ns(points: Sequence[Point[T]], at_ns: int) -> int:
+def last_change_ns[T](points: Sequence[Point[T]], at_ns: int) -> int:
     """Return when the time series ``points`` last changed, up to ``at_ns``; 0 if it never did."""
     return max((point.at for point in points if point.at <= at_ns), default=0)
 

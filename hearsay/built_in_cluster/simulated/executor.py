@@ -7,7 +7,7 @@ import random
 from collections import deque
 from collections.abc import Callable, Coroutine, Sequence
 from functools import partial
-from typing import Any, Final, TypeAlias, TypeVar, assert_never
+from typing import Any, Final, TypeAlias, assert_never
 
 import msgspec
 
@@ -71,8 +71,6 @@ SETTLE_POLL_INTERVAL: Final = Nanos(100_000_000)
 """The interval, in nanoseconds, at which to check whether the cluster has settled."""
 LEADER_POLL_INTERVAL: Final = Nanos(5_000_000)
 """The interval, in nanoseconds, at which to look who leads, if a fault waits for a new leader."""
-
-_Result = TypeVar("_Result")
 
 
 class SimulatedExecutor:
@@ -298,11 +296,11 @@ class SimulatedExecutor:
         )
 
 
-def _run_sync(coroutine: Coroutine[Any, Any, _Result]) -> _Result:
+def _run_sync[Result](coroutine: Coroutine[Any, Any, Result]) -> Result:
     """Run ``coroutine`` to completion without an event loop; it must never suspend."""
     try:
         coroutine.send(None)
     except StopIteration as end:
-        result: _Result = end.value
+        result: Result = end.value
         return result
     raise AssertionError("a coroutine of a simulated system must not suspend")

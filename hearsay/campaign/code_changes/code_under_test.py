@@ -120,6 +120,6 @@ def git_output(folder: Path | None, *arguments: str) -> str:
     command = ["git", "--no-optional-locks", *trust, *arguments]
     try:
         process = subprocess.run(command, capture_output=True, check=True)  # noqa: S603  A fixed program.
-    except (OSError, subprocess.CalledProcessError):
+    except OSError, subprocess.CalledProcessError:
         return ""
     return os.fsdecode(process.stdout).strip()

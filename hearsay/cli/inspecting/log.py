@@ -6,7 +6,7 @@ import json
 from collections.abc import Callable, Iterable, Sequence
 from dataclasses import asdict, dataclass, replace
 from pathlib import Path
-from typing import Final, TypeVar
+from typing import Final
 
 from msgspec import to_builtins
 from rich.table import Table
@@ -63,8 +63,6 @@ _FILTERS: Final = {
     "end_s": "--until",
     "around": "--around",
 }
-
-Row = TypeVar("Row", Op, LogLine)
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -274,7 +272,7 @@ def _require_known_names(selection: LogSelection, ops: Sequence[Op]) -> None:
     require_known("--f", selection.functions, (function_of(op.call) for op in ops))
 
 
-def _select(
+def _select[Row: (Op, LogLine)](
     noun: str,
     rows: Sequence[Row],
     accepts: Callable[[LogSelection, Row, Window | None], bool],

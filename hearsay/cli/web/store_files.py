@@ -28,7 +28,7 @@ def resolve_allowed_file(root: Path, name: str) -> Path | None:
         base = root.resolve()
         path = (base / name).resolve(strict=True)
         relative = path.relative_to(base).as_posix()
-    except (OSError, ValueError, RuntimeError):
+    except OSError, ValueError, RuntimeError:
         return None
     is_allowed = any(pattern.fullmatch(relative) for pattern in _ALLOWED_PATHS)
     return path if is_allowed and path.is_file() else None
@@ -38,6 +38,6 @@ def is_in_progress(run: RunDirectory) -> bool:
     """Return whether a run seems to be going on: unchecked, and with a journal that still grows."""
     try:
         mtime_s = run.journal.stat().st_mtime
-    except (OSError, BadInput):
+    except OSError, BadInput:
         return False
     return not run.verdict.exists() and utc_now().timestamp() - mtime_s < IDLE_TIMEOUT_S

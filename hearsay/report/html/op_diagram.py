@@ -121,7 +121,7 @@ def layout_ops(
         for op in ops
     ]
     answers = [describe_answer(op.call, op.outcome, value_formatter(op, elements)) for op in ops]
-    x_at, right = _x_positions(ops, list(map(_width_of, ops, answers, captions)), left)
+    x_at, right = _x_positions(ops, list(map(_width_of, ops, answers, captions, strict=True)), left)
 
     offending = culprit if culprit in {op.index for op in ops} else culprit_index(ops)
     bars = tuple(

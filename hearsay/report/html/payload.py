@@ -13,7 +13,7 @@ from dataclasses import dataclass
 from heapq import heappop, heappush
 from itertools import chain
 from operator import itemgetter
-from typing import Final, TypeAlias, TypeVar
+from typing import Final, TypeAlias
 
 import numpy as np
 
@@ -79,8 +79,6 @@ LOG_LINE_MAX: Final = 500
 """The report cuts a line of a log to this many characters."""
 
 ROLES: Final = (FOLLOWER, "pre_candidate", "candidate", "leader")
-
-T = TypeVar("T")
 
 
 def to_script_json(value: Json) -> str:
@@ -379,7 +377,7 @@ def cluster_payload(
     """
     roles = StringTable(ROLES)
 
-    def track(points: Sequence[Point[T]], number: Callable[[T], int]) -> dict[str, Json]:
+    def track[T](points: Sequence[Point[T]], number: Callable[[T], int]) -> dict[str, Json]:
         return {
             "at": _packed(min(max(point.at, 0), end_ns) for point in points),
             "value": _packed(number(point.value) for point in points),

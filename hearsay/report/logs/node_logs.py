@@ -190,7 +190,7 @@ class NodeLogs:
         """Return the exact time and the message of a line in the built-in cluster's format."""
         try:
             fields = json.loads(text) if text.startswith('{"time"') else None
-        except (ValueError, RecursionError):
+        except ValueError, RecursionError:
             return None
         match fields:
             case {"time": float(), "at": int(at), "level": level, "message": message, **more}:

@@ -6,7 +6,7 @@ from collections.abc import Callable, Coroutine
 from dataclasses import dataclass
 from functools import partial
 from pathlib import Path
-from typing import Any, Final, TypeVar
+from typing import Any, Final
 
 from hearsay.base.units import Nanos
 from hearsay.driver.run_state import Phase
@@ -17,12 +17,10 @@ from hearsay.system_under_test.programs.hosts.isolation import Notify, call_in_n
 from hearsay.system_under_test.programs.processes import linux
 from hearsay.worlds.live.run_loop import run_in_loop
 
-T = TypeVar("T")
-
 _SHARED_MEMORY: Final = Path("/dev/shm")  # noqa: S108  No file is made there.
 
 
-def run_isolated(
+def run_isolated[T](
     live: Callable[[Watcher], Coroutine[Any, Any, T]], watcher: Watcher, directory: Path
 ) -> T:
     """Return the result of ``live``, run in a child process; ``watcher`` is called in this one.

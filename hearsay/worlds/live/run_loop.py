@@ -8,12 +8,10 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Callable, Coroutine
-from typing import Any, Final, TypeVar
+from typing import Any, Final
 
 from hearsay.base.wall_clock import monotonic_ns
 from hearsay.system_under_test.programs.hosts.host import HostLoop
-
-T = TypeVar("T")
 
 TICK_NS: Final = 100_000_000
 PAUSE_MIN_NS: Final = 1_000_000_000
@@ -50,7 +48,7 @@ class RunLoop(HostLoop):
         self.call_later(TICK_NS / 1e9, self._tick)
 
 
-def run_in_loop(coroutine: Coroutine[Any, Any, T]) -> T:
+def run_in_loop[T](coroutine: Coroutine[Any, Any, T]) -> T:
     """Do what ``asyncio.run`` does, in a new ``RunLoop``."""
     with asyncio.Runner(loop_factory=RunLoop) as runner:
         return runner.run(coroutine)

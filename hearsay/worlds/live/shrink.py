@@ -489,7 +489,7 @@ def _is_supported(plan: LivePlan, original: Candidate, candidate: Candidate) -> 
     try:
         check_against_cluster(candidate.schedule, node_names(options_of(plan.options, candidate)))
         plan.catalogue.check(candidate.schedule)
-    except (MalformedSchedule, EnvironmentFailure):
+    except MalformedSchedule, EnvironmentFailure:
         return False
     return True
 

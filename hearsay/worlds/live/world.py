@@ -9,7 +9,7 @@ from collections.abc import Coroutine
 from concurrent.futures import Future, ThreadPoolExecutor
 from dataclasses import dataclass, replace
 from functools import partial
-from typing import Any, Final, TypeVar
+from typing import Any, Final
 
 from msgspec import structs
 
@@ -37,8 +37,6 @@ from hearsay.worlds.live.run import run_live
 from hearsay.worlds.live.run_loop import run_in_loop
 from hearsay.worlds.live.shrink import simplify_live
 from hearsay.worlds.world import CreateRun, Execution, RunWatcher, ShrinkOptions, Shrunk, World
-
-T = TypeVar("T")
 
 
 @dataclass(frozen=True, slots=True)
@@ -94,7 +92,7 @@ class LiveWorld(World[LivePlan]):
 LIVE: Final = LiveWorld()
 
 
-def _run_sync(coroutine: Coroutine[Any, Any, T]) -> T:
+def _run_sync[T](coroutine: Coroutine[Any, Any, T]) -> T:
     """Run ``coroutine`` in a new event loop; in another thread if this one has a loop already."""
     try:
         asyncio.get_running_loop()
@@ -112,7 +110,7 @@ def _run_sync(coroutine: Coroutine[Any, Any, T]) -> T:
                 signal.signal(signum, handler)
 
 
-def _run_in_thread(coroutine: Coroutine[Any, Any, T]) -> T:
+def _run_in_thread[T](coroutine: Coroutine[Any, Any, T]) -> T:
     started: Future[asyncio.Task[T]] = Future()
 
     async def main() -> T:

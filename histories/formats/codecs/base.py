@@ -285,7 +285,7 @@ def is_same(left: Data, right: Data) -> bool:
 def fills_in(output: Data, argument: Data) -> bool:
     """Return whether ``output`` is ``argument``, with any values in the place of its nils."""
     if type(argument) is type(output) is list:
-        return len(output) == len(argument) and all(map(fills_in, output, argument))
+        return len(output) == len(argument) and all(map(fills_in, output, argument, strict=True))
     if isinstance(argument, dict) and isinstance(output, dict):
         return all(fills_in(output.get(name), item) for name, item in argument.items())
     return argument is None or is_same(output, argument)

@@ -175,7 +175,7 @@ def _parse_complete_values(text: str, end: int) -> tuple[list[Data], int]:
     """
     try:
         return parse_values(text[:end]), end
-    except (ValueError, RecursionError):
+    except ValueError, RecursionError:
         pass
     end = max((span.end for span in scan_spans(text)), default=0)
     try:

@@ -119,7 +119,7 @@ class TextFile(Struct, frozen=True):
                 return stream.read(size_bytes).decode("utf-8", "replace").removeprefix("\ufeff")
         except OSError as error:
             raise self._unreadable(error) from error
-        except (EOFError, zlib.error):
+        except EOFError, zlib.error:
             return ""
 
     def blocks(self, progress: Progress = lambda _: None) -> Iterator[str]:

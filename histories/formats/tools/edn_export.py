@@ -100,7 +100,7 @@ def parse_header(line: str) -> JournalHeader | None:
     try:
         (record,) = parse_values(line)
         return cast("JournalHeader", _decode_payload(record["value"], JournalHeader, 0, "value"))
-    except (ValueError, KeyError, RecursionError, MalformedRecord):
+    except ValueError, KeyError, RecursionError, MalformedRecord:
         return None
 
 

@@ -159,7 +159,9 @@ def _completes(completion: Mapping[Data, Data], invocation: Mapping[Data, Data])
 def _fills_in(completion: Data, invocation: Data) -> bool:
     """Return whether ``completion`` equals ``invocation`` wherever that is not nil."""
     if isinstance(completion, list) and isinstance(invocation, list):
-        return len(completion) == len(invocation) and all(map(_fills_in, completion, invocation))
+        if len(completion) != len(invocation):
+            return False
+        return all(map(_fills_in, completion, invocation, strict=True))
     return invocation is None or completion == invocation
 
 

@@ -135,7 +135,7 @@ class LogFile(Struct, frozen=True):
             texts.append(f"[{parts['value']}]" if has_edn else "[]")
         try:
             parsed = parse_values("\n".join(texts))
-        except (ValueError, RecursionError):
+        except ValueError, RecursionError:
             parsed = []
         if len(parsed) == len(batch):
             return cast("list[list[Data]]", parsed)

@@ -142,7 +142,7 @@ class Router(LinkLayer):
             message = _DECODER.decode(line)
         except msgspec.ValidationError as problem:
             raise _bad_message(f"printed a malformed message ({problem})", line) from None
-        except (ValueError, RecursionError):
+        except ValueError, RecursionError:
             raise _bad_message(
                 "printed a line that is not JSON (logs belong on stderr)", line
             ) from None

@@ -112,7 +112,7 @@ class _Pipe:
             scratch = scratch[: self.link_state.chunk_max_bytes]
         try:
             count = self._source.socket.recv_into(scratch)
-        except (BlockingIOError, InterruptedError):
+        except BlockingIOError, InterruptedError:
             return
         except OSError:
             self._connection.abort_endpoint(self._source)
@@ -191,7 +191,7 @@ class _Pipe:
         """
         try:
             count = self._sink.socket.send(data)
-        except (BlockingIOError, InterruptedError):
+        except BlockingIOError, InterruptedError:
             return 0
         except OSError:
             self._connection.abort_endpoint(self._sink)

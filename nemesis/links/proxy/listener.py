@@ -57,7 +57,7 @@ class Listener:
         for _ in range(_BACKLOG):
             try:
                 accepted, _address = self._socket.accept()
-            except (BlockingIOError, InterruptedError, ConnectionAbortedError):
+            except BlockingIOError, InterruptedError, ConnectionAbortedError:
                 return
             except OSError as error:
                 if error.errno not in OUT_OF_RESOURCES:

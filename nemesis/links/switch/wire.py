@@ -20,7 +20,7 @@ from __future__ import annotations
 import heapq
 import itertools
 from dataclasses import dataclass
-from typing import Final, TypeAlias, TypeVar
+from typing import Final, TypeAlias
 
 from hearsay.nemesis.links.link_state import LinkState
 from hearsay.nemesis.links.sampling import DELIVER, sample_request_action
@@ -47,9 +47,6 @@ LOST_SEGMENTS_MAX: Final = 256
 
 Outbox: TypeAlias = list[tuple[str, bytes]]
 """The frames to send at once, each with the name of its receiver."""
-
-_K = TypeVar("_K")
-_V = TypeVar("_V")
 
 
 @dataclass(slots=True, kw_only=True)
@@ -320,7 +317,7 @@ class Wire:
             self.held_bytes += packet.size_bytes
 
 
-def _lru_put(table: dict[_K, _V], key: _K, value: _V, limit: int) -> None:
+def _lru_put[K, V](table: dict[K, V], key: K, value: V, limit: int) -> None:
     """Make ``key`` the newest entry of ``table``, and forget the oldest if there are too many."""
     table.pop(key, None)
     table[key] = value

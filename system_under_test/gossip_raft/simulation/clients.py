@@ -5,7 +5,7 @@ from __future__ import annotations
 import random
 from collections.abc import AsyncIterator, Coroutine
 from contextlib import asynccontextmanager
-from typing import Any, Final, TypeVar
+from typing import Any, Final
 
 from hearsay.base.names import NodeId
 from hearsay.base.tasks import spawn
@@ -66,8 +66,6 @@ PADDED_SHARE: Final = 0.1
 PADDING_KEYS: Final = 3
 """The padding is stored under so many keys, which makes snapshots large, too."""
 
-_Result = TypeVar("_Result")
-
 
 class Clients:
     """The process in which all clients run. No fault hits it, and its clock is right.
@@ -118,14 +116,14 @@ class Clients:
         except NotConnected:
             return Lost("no leader was found in time, so the change was not made")
 
-    def run(self, coroutine: Coroutine[Any, Any, _Result]) -> _Result:
+    def run[Result](self, coroutine: Coroutine[Any, Any, Result]) -> Result:
         """Run the simulation until ``coroutine`` has ended on ``loop``; return its result."""
         done = StopFlag()
         task = self.loop.create_task(coroutine)
         # This also runs a first turn of the loop, which starts the task.
         self.loop.submit(task.add_done_callback, lambda _: done.set())
         self._world.scheduler.run(done)
-        result: _Result = task.result()
+        result: Result = task.result()
         return result
 
     def sample_padding(self) -> Put | None:

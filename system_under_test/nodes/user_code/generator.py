@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 from itertools import islice
-from typing import Any, Final, TypeVar
+from typing import Any, Final
 
 from msgspec import Struct
 
@@ -27,8 +27,6 @@ from hearsay.workloads.generators.base import (
 )
 from hearsay.workloads.generators.combinators import Cautious
 
-T = TypeVar("T")
-
 STEP_MAX_S: Final = 10.0
 """The time that a workload may take for one call; the whole run waits for it; a guess."""
 
@@ -40,9 +38,8 @@ def generator_of(workload: Workload, argument: object, *, is_final: bool = False
     workload raises, hangs or returns nonsense.
     """
     make: Any = workload.final_generator if is_final else workload.generator
-    generator: Generator
     if is_stock(workload):
-        generator = make(argument)
+        generator: Generator = make(argument)
         return generator
 
     # Errors must name the method that the user wrote. The inherited ``generator`` only wraps
@@ -88,7 +85,7 @@ class _Guard:
     method: Callable[..., object]
     thread: WatchdogThread
 
-    def call(self, function: Callable[..., T], *arguments: object) -> T:
+    def call[T](self, function: Callable[..., T], *arguments: object) -> T:
         def work() -> T:
             with wrap_user_errors(self.label, self.method):
                 return function(*arguments)

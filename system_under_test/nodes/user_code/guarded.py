@@ -10,6 +10,7 @@ import asyncio
 import inspect
 import shlex
 import socket
+from annotationlib import Format
 from collections.abc import Callable, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import asdict, replace
@@ -305,7 +306,7 @@ class GuardedSystem:
         """Return the name of the node that leads; ``None`` if there is none or nobody can tell."""
         try:
             answer = await self._query(self.method("leader"), nodes)
-        except (UserCodeFailed, _Unreachable):
+        except UserCodeFailed, _Unreachable:
             return None
         if isinstance(answer, Node):
             return answer.name
@@ -319,7 +320,7 @@ class GuardedSystem:
         try:
             async with asyncio.timeout(QUERY_TIMEOUT_S):
                 answer = await self.run(self.method("leader"), nodes)
-        except (TimeoutError, UserException):
+        except TimeoutError, UserException:
             return ""
         name = answer.name if isinstance(answer, Node) else answer
         return next((node.name for node in nodes if node.name == name), "")
@@ -530,6 +531,7 @@ def node_arguments(
 ) -> tuple[object, ...]:
     """Return the arguments for ``method``: the node, and also all nodes if it needs two."""
     with suppress(TypeError):
-        inspect.signature(method).bind(node)
+        # Its annotations may name types that are imported only for the type checker.
+        inspect.signature(method, annotation_format=Format.FORWARDREF).bind(node)
         return (node,)
     return node, nodes

@@ -7,12 +7,9 @@ from collections import deque
 from collections.abc import Callable
 from contextlib import suppress
 from contextvars import copy_context
-from typing import Generic, TypeVarTuple
-
-Item = TypeVarTuple("Item")
 
 
-class Mailbox(Generic[*Item]):
+class Mailbox[*Item]:
     """Has ``loop`` call ``receive`` with each item that any thread leaves, in order.
 
     Waking a loop costs more than a whole call, so it is woken once for all items that are waiting.

@@ -14,7 +14,7 @@ from collections.abc import Callable, Coroutine, Iterator
 from contextlib import contextmanager
 from contextvars import Context, ContextVar
 from functools import partial
-from typing import Any, Final, TypeVar
+from typing import Any, Final
 
 from hearsay.system_under_test.programs.processes.linux import (
     CLONE_NEWNET,
@@ -22,8 +22,6 @@ from hearsay.system_under_test.programs.processes.linux import (
     setns,
     unshare,
 )
-
-T = TypeVar("T")
 
 HARNESS: Final = "hearsay"
 """The name of the host from which Hearsay sends its own requests; no fault hits its links."""
@@ -86,7 +84,7 @@ def on_host(host: Host | None) -> Iterator[None]:
         _enter_current_host()
 
 
-def bind_to_host(function: Callable[..., T]) -> Callable[..., T]:
+def bind_to_host[T](function: Callable[..., T]) -> Callable[..., T]:
     """Return ``function``, made to run on the caller's host, whichever thread calls it."""
     host = _CURRENT_HOST.get()
 
@@ -111,7 +109,7 @@ class HostLoop(asyncio.SelectorEventLoop):
         return super().run_in_executor(executor, bind_to_host(func), *args)
 
 
-def run_in_host_loop(work: Coroutine[Any, Any, T]) -> T:
+def run_in_host_loop[T](work: Coroutine[Any, Any, T]) -> T:
     """Do what ``asyncio.run`` does, in a new ``HostLoop``."""
     with asyncio.Runner(loop_factory=HostLoop) as runner:
         return runner.run(work)

@@ -27,7 +27,7 @@ from functools import partial
 from multiprocessing.connection import Connection, Pipe
 from multiprocessing.reduction import ForkingPickler
 from pathlib import Path
-from typing import Any, Final, NoReturn, TypeAlias, TypeVar, cast
+from typing import Any, Final, NoReturn, TypeAlias, cast
 
 from hearsay.base.errors import EnvironmentFailure, HearsayError
 from hearsay.base.garbage_collection import suspend_gc
@@ -35,7 +35,6 @@ from hearsay.system_under_test.programs.processes import linux
 from hearsay.system_under_test.programs.processes.child import describe_exit
 from hearsay.system_under_test.programs.processes.parent import die_with_parent
 
-T = TypeVar("T")
 Notify: TypeAlias = Callable[[Any], None]
 
 _SIGNALS: Final = (signal.SIGINT, signal.SIGTERM)
@@ -58,7 +57,7 @@ class ThreadsInChild(EnvironmentFailure):
     """A forked child has several threads after all, so it cannot make namespaces."""
 
 
-def call_in_namespaces(work: Callable[[Notify], T], on_event: Notify = lambda _: None) -> T:
+def call_in_namespaces[T](work: Callable[[Notify], T], on_event: Notify = lambda _: None) -> T:
     """Return ``work(send)``, called in new namespaces; ``on_event`` gets here what it sends.
 
     ``work`` has no network, and gets the SIGINT and SIGTERM of this process.  What it changes in
@@ -78,7 +77,7 @@ def call_in_namespaces(work: Callable[[Notify], T], on_event: Notify = lambda _:
     return _fork_and_wait(work, on_event)
 
 
-def _fork_and_wait(work: Callable[[Notify], T], on_event: Notify) -> T:
+def _fork_and_wait[T](work: Callable[[Notify], T], on_event: Notify) -> T:
     ours, theirs = Pipe()
     flush_output()
     with ours:

@@ -12,12 +12,10 @@ import pwd
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from pathlib import Path
-from typing import Any, TypeVar
-
-T = TypeVar("T")
+from typing import Any
 
 
-def read_as_owner(process: Path, read: Callable[[Path], T]) -> T:
+def read_as_owner[T](process: Path, read: Callable[[Path], T]) -> T:
     """Return ``read(process)`` for a directory in /proc; if denied, retry as its owner.
 
     Raises:

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
-from hearsay.checker.interface.model import Inconsistent, Model, State
+from hearsay.checker.interface.model import Inconsistent, Model
 from hearsay.histories.calls.call import Failed, Ok
 from hearsay.histories.op import Op
 
@@ -19,7 +19,7 @@ def precedes(earlier: Op, later: Op) -> bool:
     return earlier.completed < later.invoked
 
 
-def is_linearizable(ops: Sequence[Op], model: Model[State]) -> bool:
+def is_linearizable[State](ops: Sequence[Op], model: Model[State]) -> bool:
     """Return whether ``ops`` are linearizable, by brute force.
 
     Every allowed order is tried, with every subset of the indeterminate operations. Orders that
@@ -49,7 +49,7 @@ def is_linearizable(ops: Sequence[Op], model: Model[State]) -> bool:
     return False
 
 
-def is_linearization(order: Sequence[int], ops: Sequence[Op], model: Model[State]) -> bool:
+def is_linearization[State](order: Sequence[int], ops: Sequence[Op], model: Model[State]) -> bool:
     """Return whether ``order`` is a legal order of all answered and some indeterminate ops."""
     by_index = {op.index: op for op in ops}
     chosen = [by_index[index] for index in order]

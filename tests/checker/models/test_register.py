@@ -8,6 +8,7 @@ from hearsay.checker.interface.model import Inconsistent, is_value_model
 from hearsay.checker.models.catalogue import MODELS
 from hearsay.checker.models.register import CasRegister, RegisterState
 from hearsay.histories.calls.call import Call, CompareAndSet, Ok, Read, Write
+from hearsay.histories.calls.values import value_key
 
 MODEL = CasRegister()
 ONE: RegisterState = (int, 1)
@@ -43,7 +44,7 @@ def test_a_step_that_fits(
         (ONE, Read("x"), Ok(2), "the register held 1, but the read answered 2"),
         (ONE, Read("x"), Ok(True), "the register held 1, but the read answered true"),
         ((float, 1.0), Read("x"), Ok(1), "the register held 1.0, but the read answered 1"),
-        ((type(None), None), Read("x"), Ok(0), "the register held nil, but the read answered 0"),
+        (value_key(None), Read("x"), Ok(0), "the register held nil, but the read answered 0"),
         (TWO, CAS, Ok(1), "the register held 2, but the cas found 1"),
         (ONE, CAS, Ok(2), "the register held 1, but the cas found 2"),
     ],

@@ -5,7 +5,7 @@ from __future__ import annotations
 import random
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
-from typing import Any, Generic, TypeAlias, TypeVar
+from typing import Any, TypeAlias
 
 from hearsay.checker.raft.violations import Invariant
 from hearsay.histories.cluster.trace import (
@@ -16,8 +16,6 @@ from hearsay.histories.cluster.trace import (
     RoleChanged,
     TraceEvent,
 )
-
-E = TypeVar("E", bound=TraceEvent)
 
 Traces: TypeAlias = Mapping[str, Sequence[NodeEvent]]
 Replacement: TypeAlias = NodeEvent | tuple[NodeEvent, ...]
@@ -39,7 +37,7 @@ class Run:
                 moment = Moment(self, node, position)
                 self._by_type.setdefault(type(event), []).append((moment, event))
 
-    def all(self, kind: type[E]) -> Sequence[tuple[Moment, E]]:
+    def all[E: TraceEvent](self, kind: type[E]) -> Sequence[tuple[Moment, E]]:
         """Return all events of one type, node by node, as (position in the trace, event)."""
         return self._by_type.get(kind, ())
 
@@ -52,7 +50,7 @@ class Moment:
     node: str
     position: int
 
-    def last(self, kind: type[E]) -> E:
+    def last[E: TraceEvent](self, kind: type[E]) -> E:
         """Return the node's last ``kind`` event before this moment, even from before a restart.
 
         Raises:
@@ -60,7 +58,7 @@ class Moment:
         """
         return _first(kind, reversed(self.run.traces[self.node][: self.position]))
 
-    def next(self, kind: type[E]) -> E:
+    def next[E: TraceEvent](self, kind: type[E]) -> E:
         """Return the next event of that type before the node restarts.
 
         Raises:
@@ -68,7 +66,7 @@ class Moment:
         """
         return _first(kind, self._rest_of_incarnation())
 
-    def all(self, kind: type[E]) -> Sequence[tuple[Moment, E]]:
+    def all[E: TraceEvent](self, kind: type[E]) -> Sequence[tuple[Moment, E]]:
         """Return all events of one type, of all nodes, as (position in the trace, event)."""
         return self.run.all(kind)
 
@@ -112,7 +110,7 @@ class Moment:
             yield event
 
 
-def _first(kind: type[E], events: Iterator[NodeEvent]) -> E:
+def _first[E: TraceEvent](kind: type[E], events: Iterator[NodeEvent]) -> E:
     for event in events:
         if isinstance(event, kind):
             return event
@@ -125,7 +123,7 @@ def _always(event: TraceEvent, here: Moment) -> object:
 
 
 @dataclass(frozen=True, slots=True)
-class Lie(Generic[E]):
+class Lie[E: TraceEvent]:
     """One way to falsify an event of type ``event``.
 
     Attributes:

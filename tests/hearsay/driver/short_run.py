@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable, Iterator, Sequence
 from dataclasses import replace
 from itertools import count
-from typing import Any, TypeVar
+from typing import Any
 
 from hearsay.base.units import MS, SECOND, Nanos
 from hearsay.driver.driver import Driver
@@ -21,8 +21,6 @@ from tests.hearsay.driver.fake_store import SERVES, Behaviour, Request
 from tests.hearsay.virtual_run import Run, answer, final_reads, instant, some_options
 
 MAIN_ENDS, TIMEOUT, RECOVERY_MAX = SECOND, 200 * MS, 4 * SECOND
-
-_Event = TypeVar("_Event", bound=Event)
 
 
 def writes_and_reads() -> Iterator[Call]:
@@ -54,7 +52,7 @@ def short_run(
     return run
 
 
-def events_of(run: Run, kind: type[_Event]) -> list[_Event]:
+def events_of[Kind: Event](run: Run, kind: type[Kind]) -> list[Kind]:
     return [event for event in run.events if isinstance(event, kind)]
 
 

@@ -44,6 +44,7 @@ from hearsay.histories.formats.entry import Data, HistoryEntry
 
 PUT = Put("register", "a", 3)
 ECHO = Txn("echo", (Write("echo", "a"), Read("echo")))
+ONE_READ: Data = [["r", 1, None]]
 Asked = tuple[str, Data, str, Data]
 """A call: its function, its argument, how it ended, and the answer."""
 
@@ -122,7 +123,7 @@ def readings(codec: Codec, *calls: Asked) -> list[Decoded]:
         ),
         (
             LIST_TXNS,
-            ("txn", [["r", 1, None]], "ok", [["r", 1, None]]),
+            ("txn", ONE_READ, "ok", ONE_READ),
             DecodedOp(Txn("", (Read("1"),)), Ok(())),
         ),
         (
@@ -263,10 +264,10 @@ def test_a_read_of_what_is_there_is_a_snapshot_of_all_that_is_written() -> None:
         (VersionedRegisterCodec(), ("put", ["a", "b"], "ok", None), "not a whole number"),
         (EchoCodec(), ("read", 3, "ok", 3), "not an operation of this test"),
         (KafkaCodec(), ("txn", 3, "ok", 3), "needs steps like"),
-        (KafkaCodec(), ("txn", [["r", 1, None]], "ok", None), "not a possible step"),
+        (KafkaCodec(), ("txn", ONE_READ, "ok", None), "not a possible step"),
         (KafkaCodec(), ("poll", None, "ok", {"x": 3}), "must return pairs"),
         (REGISTER_TXNS, ("txn", [["append", 1, 2]], "ok", None), "[:w key value]"),
-        (LIST_TXNS, ("txn", [["r", 1, None]], "ok", [["r", 2, None]]), "different steps"),
+        (LIST_TXNS, ("txn", ONE_READ, "ok", [["r", 2, None]]), "different steps"),
     ],
 )
 def test_entry_that_such_a_test_does_not_write_is_an_error(

@@ -16,6 +16,7 @@ from hearsay.nemesis.disks.faulty_disk import FaultyDisk
 from hearsay.nemesis.evidence import Evidence
 from hearsay.nemesis.supervisor.handler import Hold
 from hearsay.nemesis.supervisor.system_call import SystemCall
+from tests.nemesis.disks.power.machine import PWRITEV2
 from tests.skips import require_pidfd_getfd
 from tests.supervised import supervised
 
@@ -112,7 +113,8 @@ def test_only_a_quota_gives_back_the_room_of_a_deleted_file(tmp_path: Path, recl
         ("os.write(appended, b'abcdefgh')", b"sixsixabcd", 0),
         ("os.writev(file, [b'abc', b'defgh'])", b"abcdix", 4),
         ("os.pwrite(file, b'abcdefgh', 5)", b"sixsiabcd", 0),
-        ("os.pwritev(file, [b'abcdefgh'], 5, os.RWF_DSYNC)", b"sixsiabcd", 0),
+        ("os.pwritev(file, [b'abcdefgh'], 5)", b"sixsiabcd", 0),
+        ("pwritev2(file, b'abcdefgh', 5, RWF_DSYNC)", b"sixsiabcd", 0),
     ],
 )
 def test_a_full_disk_takes_a_part_of_a_write_before_it_fails(
@@ -124,6 +126,7 @@ def test_a_full_disk_takes_a_part_of_a_write_before_it_fails(
     disk = FaultyDisk(directory, [Full()])
     with supervised(directory, disk) as program:
         assert program.do(PREPARE) == "ok"
+        assert program.do(f"exec({PWRITEV2!r})") == "ok"
         disk.impose(Full())
         assert program.do(f"assert {write} == 4") == "ok"
         assert program.do(f"assert os.lseek(file, 0, os.SEEK_CUR) == {position}") == "ok"

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Coroutine, Mapping
-from typing import Any, Final, TypeVar
+from typing import Any, Final
 
 from hearsay.base.names import NodeId
 from hearsay.base.seeds import derive_rng
@@ -25,8 +25,6 @@ from hearsay.system_under_test.gossip_raft.simulation.cluster import (
     SimulatedCluster,
 )
 
-Result = TypeVar("Result")
-
 ELECTION_MAX_MS: Final = 400
 HEARTBEAT_MS: Final = 40
 QUICK: Final[Mapping[str, int | str | None]] = {
@@ -38,7 +36,7 @@ QUICK: Final[Mapping[str, int | str | None]] = {
 }
 
 
-def done(work: Coroutine[Any, Any, Result]) -> Result:
+def done[Result](work: Coroutine[Any, Any, Result]) -> Result:
     """Run a coroutine of a simulated system, which never suspends; return its result."""
     try:
         work.send(None)

@@ -105,7 +105,7 @@ async def test_log_is_read_between_two_statuses_and_stored_as_a_difference(log: 
 async def test_status_generator_lasts_until_an_error_or_the_end_of_the_node(is_async: bool) -> None:
     opened, closed = list[str](), list[str]()
 
-    def plain(node: Node) -> Generator[Status, None, None]:
+    def plain(node: Node) -> Generator[Status]:
         opened.append(node.name)
         try:
             for term in itertools.count():

@@ -10,14 +10,13 @@ from __future__ import annotations
 
 from collections.abc import Hashable, Iterable, Sequence
 from dataclasses import dataclass
-from typing import Any, Final, Generic, NamedTuple
+from typing import Any, Final, NamedTuple
 
 import numpy as np
 
 from hearsay.checker.interface.model import (
     Inconsistent,
     Model,
-    State,
     SumModel,
     is_sum_model,
     is_value_model,
@@ -46,7 +45,7 @@ _COUNTER_OFFSET: Final = 2**50
 """An offset that keeps a counter's values positive, since negative states are error codes."""
 
 
-class StepCache(Generic[State]):
+class StepCache[State]:
     """The step function of a model, with states numbered in the order in which they are found."""
 
     def __init__(self, model: Model[State], examples: Sequence[Op]) -> None:
@@ -79,7 +78,7 @@ class StepCache(Generic[State]):
 
 
 @dataclass(frozen=True, slots=True)
-class Encoded(Generic[State]):
+class Encoded[State]:
     """The operations of one object as numbers, and the tables to decode them.
 
     Attributes:
@@ -102,7 +101,7 @@ class Encoded(Generic[State]):
         return number - _COUNTER_OFFSET if self.states is None else self.states[number]
 
 
-def encode(ops: Sequence[Op], model: Model[State]) -> Encoded[State]:
+def encode[State](ops: Sequence[Op], model: Model[State]) -> Encoded[State]:
     """Encode one object's operations as numbers.  Cost: O(n)."""
     ops = [op for op in ops if not isinstance(op.outcome, Failed)]
     kind_of_op = _numbered(kind_of(op, model) for op in ops)
@@ -142,7 +141,7 @@ class _EncodedModel(NamedTuple):
     step_cache: StepCache[Any] | None = None
 
 
-def _encode_model(
+def _encode_model[State](
     model: Model[State], examples: Sequence[Op], observes: Sequence[bool], *, op_count: int
 ) -> _EncodedModel:
     """Choose the fastest mode that suits the model; ``examples`` has one op of each kind."""

@@ -5,12 +5,12 @@ from __future__ import annotations
 from collections.abc import Sequence
 from dataclasses import replace
 from functools import cached_property
-from typing import Any, Final, Generic, assert_never
+from typing import Any, Final, assert_never
 
 import numpy as np
 
 from hearsay.checker.interface.base import Budget
-from hearsay.checker.interface.model import Inconsistent, Model, State
+from hearsay.checker.interface.model import Inconsistent, Model
 from hearsay.checker.linearizability.answer import (
     Answer,
     DeadEnd,
@@ -40,7 +40,7 @@ _DEPTH_FIRST_SHARE: Final = 0.5
 configurations; a guess."""
 
 
-def search_compiled(
+def search_compiled[State](
     ops: Sequence[Op], model: Model[State], budget: Budget, *, looks_ahead: bool = True
 ) -> Answer[SearchCounterexample]:
     """Decide whether the operations of one object are linearizable, however many there are.
@@ -68,7 +68,7 @@ def search_compiled(
     return _decode(answer, encoded, model)
 
 
-def _decode(
+def _decode[State](
     answer: CompiledAnswer, encoded: Encoded[State], model: Model[State]
 ) -> Answer[SearchCounterexample]:
     """Replace the positions and numbers in ``answer`` by ops and states."""
@@ -127,7 +127,7 @@ class _DepthFirstTurns:
                 raise _DecidedDepthFirst(answer)
 
 
-class CompiledExcerpt(Generic[State]):
+class CompiledExcerpt[State]:
     """A short excerpt of the history that is a violation by itself, found around a dead end.
 
     This is the compiled search's implementation of ``Excerpt``.
@@ -164,7 +164,7 @@ class CompiledExcerpt(Generic[State]):
         )
 
 
-def _with_printable_ends(
+def _with_printable_ends[State](
     encoded: Encoded[State], counterexample: CompiledCounterexample
 ) -> CompiledCounterexample:
     """Return ``counterexample`` with only those ``dead_ends`` that a report can print.
@@ -179,7 +179,7 @@ def _with_printable_ends(
     return replace(counterexample, dead_ends=printable, has_all_dead_ends=all_ends)
 
 
-def _dead_ends(
+def _dead_ends[State](
     encoded: Encoded[State],
     model: Model[State],
     op: Op,

@@ -19,7 +19,7 @@ import random
 from collections.abc import Callable, Iterator, Sequence
 from dataclasses import replace
 from functools import partial
-from typing import Any, Final, NamedTuple, TypeVar
+from typing import Any, Final, NamedTuple
 
 from msgspec import structs
 
@@ -54,10 +54,8 @@ from hearsay.workloads.catalogue import options as options_of
 from hearsay.workloads.options import Setting
 from hearsay.workloads.stock.register import DELETES_PERCENT
 
-T = TypeVar("T")
 
-
-def _shuffled(name: str, items: Sequence[T]) -> tuple[T, ...]:
+def _shuffled[T](name: str, items: Sequence[T]) -> tuple[T, ...]:
     return tuple(derive_rng(0, name).sample(items, len(items)))
 
 

@@ -20,7 +20,7 @@ import dataclasses
 from collections.abc import Callable, Collection, Iterable, Iterator, Mapping
 from itertools import chain, combinations, takewhile
 from math import comb
-from typing import Final, NamedTuple, TypeVar
+from typing import Final, NamedTuple
 
 import msgspec
 from msgspec.structs import replace
@@ -52,8 +52,6 @@ from hearsay.shrinking.simplification import (
 )
 from hearsay.system_under_test.gossip_raft.runtime.planted_bugs import CORRECT
 from hearsay.workloads.generators.scripted import ScriptedCall, script_of
-
-Item = TypeVar("Item")
 
 EXTRA_SEEDS: Final = 3
 """The number of other seeds to try when a smaller plan does not fail with its own seed."""
@@ -389,7 +387,7 @@ class Shrinker:
             lambda plan: tuple(plan.options.workload_options.items()), simpler.with_workload_options
         )
 
-    def _ddmin(
+    def _ddmin[Item](
         self,
         items: Callable[[SimulatedPlan], tuple[Item, ...]],
         with_items: Callable[[SimulatedPlan, Iterable[Item]], SimulatedPlan],

@@ -106,5 +106,5 @@ class AdminClient:
         message = Message(ADMIN_CLIENT_ID, node, RequestId(next(self._requests)), Term(0), (), body)
         try:
             return (await self._connections.request(message, timeout_s)).body
-        except (NotConnected, NoAnswer, CodecError):
+        except NotConnected, NoAnswer, CodecError:
             return None

@@ -187,7 +187,7 @@ def main(role: str, bug: str, port: str, number: str, first: str) -> None:
             try:
                 answer = node.answer(*json.loads(self.rfile.readline()))
                 self.wfile.write(json.dumps(answer).encode() + b"\n")
-            except (OSError, ValueError):
+            except OSError, ValueError:
                 return
 
     ThreadingTCPServer.allow_reuse_address = ThreadingTCPServer.daemon_threads = True

@@ -88,7 +88,7 @@ def test_our_own_workflow_is_the_one_that_users_get_except_for_its_installation(
     text = Path(WORKFLOW).read_text().replace("30m", "1h").replace("python -m nox", ".venv/bin/nox")
     expected = yaml.safe_load(text) | {"name": "nightly"}
     steps = expected["jobs"]["nightly"]["steps"]
-    steps[1]["with"]["python-version"] = "3.11"
+    steps[1]["with"]["python-version"] = "3.15"
     restore = next(
         index for index, step in enumerate(steps) if "cache/restore" in step.get("uses", "")
     )

@@ -65,8 +65,8 @@ def steps_of(
     kinds = [kind_of(step.fault) for step in schedule.fault_steps]
     end, process = Nanos(schedule.steps[-1].at_ns), ProcessId(0)
     with JournalWriter(run.journal, journal_header(options, schedule)) as journal:
-        for number, (step, kind) in enumerate(zip(schedule.steps, kinds, strict=False)):
-            time = Nanos(step.at_ns)
+        for number, (planned, kind) in enumerate(zip(schedule.steps, kinds, strict=False)):
+            time = Nanos(planned.at_ns)
             journal.write(FaultBegan(time=time, fault=number, kind=kind, nodes=("n0",), detail=""))
         journal.write(Invoked(time=end, op=0, process=process, call=Read("x")))
         found = Ok(7 if "tidy" in kinds else None)

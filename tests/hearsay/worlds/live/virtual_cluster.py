@@ -15,7 +15,7 @@ from dataclasses import dataclass
 from functools import partial
 from pathlib import Path
 from types import SimpleNamespace
-from typing import Any, TypeVar
+from typing import Any
 
 import pytest
 
@@ -39,8 +39,6 @@ from hearsay.worlds.live.system import LiveSystem
 from hearsay.worlds.live.world import LIVE
 from hearsay.worlds.make_run import make_run
 from hearsay.worlds.run_result import RunResult, analyze_run
-
-E = TypeVar("E")
 
 
 @dataclass
@@ -209,7 +207,7 @@ class _NoUserLoop:
 async def _do_nothing(*_: object) -> None: ...
 
 
-def events_of(run: RunResult, kind: type[E]) -> list[E]:
+def events_of[E](run: RunResult, kind: type[E]) -> list[E]:
     return [event for event in run.events if isinstance(event, kind)]
 
 

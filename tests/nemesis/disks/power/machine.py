@@ -32,7 +32,16 @@ install_filter(int(sys.argv[2]), bytes.fromhex(sys.argv[3]))
 os.execvp(sys.argv[4], sys.argv[4:])
 """
 
-_PRELUDE = """
+PWRITEV2 = """
+RWF_DSYNC = 2
+def pwritev2(f, data, offset, flags):
+    import ctypes as c
+    vector = (c.c_void_p * 2)(c.cast(data, c.c_void_p), len(data))
+    return c.CDLL(None).pwritev2(f, vector, 1, c.c_long(offset), flags)
+"""
+"""Code for a test program: ``os.pwritev`` takes no flags if Python was built with old headers."""
+
+_PRELUDE = f"""{PWRITEV2}
 import os
 from os import *
 def new(name, data=b'', flags=0, mode=0o644):

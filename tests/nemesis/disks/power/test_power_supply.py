@@ -120,7 +120,7 @@ PATTERNS: dict[str, tuple[str, dict[str, bytes]]] = {
         "close(new('s', b'', O_SYNC)); close(new('s', b'', O_SYNC)); unlink('s'); new('a', b'x')",
         {"a": b""},
     ),
-    "RWF_DSYNC": ("pwritev(new('a'), [b'AA'], 0, RWF_DSYNC)", {"a": b"AA"}),
+    "RWF_DSYNC": ("pwritev2(new('a'), b'AA', 0, RWF_DSYNC)", {"a": b"AA"}),
     "sync_file_range": (
         "assert libc().sync_file_range(new('a', b'xx'), 0, 0, 7) == 0",
         {"a": b""},

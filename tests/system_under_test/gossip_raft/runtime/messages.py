@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-from typing import TypeVar
-
 from hypothesis import strategies as st
 
 from hearsay.system_under_test.gossip_raft.core.messages import (
@@ -72,10 +70,7 @@ naturals = st.integers(0, 2**64 - 1)
 scalars: st.SearchStrategy[Scalar] = st.none() | st.integers(-(2**63), 2**63 - 1) | texts
 
 
-T = TypeVar("T")
-
-
-def some(of: st.SearchStrategy[T]) -> st.SearchStrategy[tuple[T, ...]]:
+def some[T](of: st.SearchStrategy[T]) -> st.SearchStrategy[tuple[T, ...]]:
     return st.lists(of, max_size=3).map(tuple)
 
 

@@ -6,7 +6,6 @@ import asyncio
 from collections.abc import Iterator
 from contextlib import closing, contextmanager
 from pathlib import Path
-from typing import TypeVar
 
 import pytest
 
@@ -44,13 +43,11 @@ from tests.system_under_test.gossip_raft.runtime.wire.test_client import REQUEST
 from tests.zoo.catalogue import CATALOGUE
 from tests.zoo.mutants.runtime import RUNTIME_CATALOGUE
 
-Part = TypeVar("Part")
-
 N0 = NodeId("n0")
 FIRST = Position(Term(1), LogIndex(1))
 
 
-def part_with(bug: str | None, correct: type[Part]) -> type[Part]:
+def part_with[Part](bug: str | None, correct: type[Part]) -> type[Part]:
     if bug is None:
         return correct
     wrong = RUNTIME_CATALOGUE[bug].substitute or RUNTIME_CATALOGUE[bug].storage
