@@ -10,6 +10,7 @@ is inconclusive.  A wrong answer always counts, because no delay can justify it.
 
 from __future__ import annotations
 
+from bisect import bisect_right
 from collections.abc import Callable, Collection
 from dataclasses import replace
 from typing import Final
@@ -143,13 +144,20 @@ def possible_side_effect(anomaly: Anomaly, interference: Interference) -> Inconc
 
 def _without_pauses(history: History, pauses: Collection[Interference]) -> History:
     """Return ``history`` as it would be if the clock had stood still during ``pauses``."""
+    moments = sorted({time for op in history.ops for time in (op.invoked, op.completed)})
+
+    def cut_ns(since: Nanos, until: int) -> int:
+        # The beginning of a pause is an estimate, so a write may end and a stale read begin within
+        # it.  Each such moment keeps one nanosecond, or the two calls would become concurrent.
+        kept_ns = bisect_right(moments, until) - bisect_right(moments, since)
+        return until - since - kept_ns
 
     def shifted(time: Nanos) -> Nanos:
         if time == FOREVER:
             return time
         earlier = (pause for pause in pauses if pause.since < time)
         # A pause ended at its ``time``; its ``until`` also includes ``AFTERMATH_NS``.
-        paused_ns = sum(min(time, pause.time) - pause.since for pause in earlier)
+        paused_ns = sum(cut_ns(pause.since, min(time, pause.time)) for pause in earlier)
         return Nanos(time - paused_ns)
 
     ops = tuple(

@@ -146,6 +146,15 @@ def test_cutting_out_a_pause_moves_neither_earlier_calls_nor_an_unknown_end() ->
     assert op.completed == FOREVER
 
 
+def test_cutting_out_a_pause_keeps_the_order_of_the_calls_within_it() -> None:
+    history = parse_history("0: write x 1 [10, 200]\n1: read x -> nil [300, 2000]")
+    check = Mock(return_value=VIOLATION)
+    Blame([paused(since=100, until=1000)]).check(check, history, is_progress=False)
+
+    write, read = check.call_args.args[0].ops
+    assert write.completed < read.invoked
+
+
 def test_a_check_is_repeated_only_for_a_violation_with_an_interference() -> None:
     history = parse_history("0: write x 1 [10, 20]")
     passes, fails = Mock(return_value=None), Mock(return_value=VIOLATION)
