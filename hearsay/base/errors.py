@@ -52,6 +52,9 @@ class BadField(ValueError):
     """A field of a fault, a trigger or a condition has an impossible value."""
 
     def __init__(self, field: str, problem: str) -> None:
-        super().__init__(f"{field}: {problem}")
+        super().__init__(field, problem)  # So that it can be pickled.
         self.field = field
         self.problem = problem
+
+    def __str__(self) -> str:
+        return f"{self.field}: {self.problem}"
