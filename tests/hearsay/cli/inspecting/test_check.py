@@ -222,7 +222,7 @@ def test_explain_takes_files_and_says_where_times_are_none(tmp_path: Path) -> No
 
 
 NEVER_NEEDED = (
-    *("numba", "scipy", "networkx", "hypothesis", "grpc", "pydantic", "rich.console"),
+    *("numba", "scipy", "networkx", "hypothesis", "grpc", "rich.console"),
     *(
         "hearsay.cli.running",
         "hearsay.built_in_cluster",

@@ -121,6 +121,11 @@ PATTERNS: dict[str, tuple[str, dict[str, bytes]]] = {
         {"a": b""},
     ),
     "RWF_DSYNC": ("pwritev2(new('a'), b'AA', 0, RWF_DSYNC)", {"a": b"AA"}),
+    "O_TMPFILE, named after its sync": (
+        "f = open('.', O_TMPFILE | O_RDWR); write(f, b'AA'); fsync(f)\n"
+        "link(f'/proc/self/fd/{f}', 'a', src_dir_fd=open('.', O_RDONLY)); sync_name('.')",
+        {"a": b"AA"},
+    ),
     "sync_file_range": (
         "assert libc().sync_file_range(new('a', b'xx'), 0, 0, 7) == 0",
         {"a": b""},
