@@ -57,7 +57,8 @@ PENDING_CALLS_MAX: Final = 3
 
 CATCH_UP_TIMEOUT_S: Final = 2.0
 _CATCH_UP_ROUNDS: Final = 3
-"""A digest counts only if the answers before and after it have the same applied index."""
+"""A digest of a node's state counts only if the answers before and after it have the same applied
+index, so that takes three rounds of polls."""
 EXIT_GRACE_S: Final = 0.3
 """The seconds until we know that a node has ended, and so may have broken off its answer."""
 
@@ -261,15 +262,18 @@ class Poller:
                 await self._poll_once(incarnation)
             if done is not None:
                 done.set()
+            done = await self._wait_for_round(incarnation)
 
-            # Wait for the next round, or until somebody wants one now.  A fault may be late, so
-            # the polls stay fast for a moment after its time, too.
-            fault_distance_ns = abs(self._next_fault_ns() - self._now())
-            is_fault_near = fault_distance_ns < INTERVAL_NS + FAST_INTERVAL_NS
-            interval_ns = FAST_INTERVAL_NS if is_fault_near else INTERVAL_NS
-            with suppress(TimeoutError):
-                async with asyncio.timeout(interval_ns / 1e9):
-                    done = await incarnation.requested_rounds.get()
+    async def _wait_for_round(self, incarnation: _Incarnation) -> asyncio.Event | None:
+        """Wait until a round is due or requested; return the event that the requester waits for."""
+        # A fault may be late, so the polls stay fast for a moment after its time, too.
+        fault_distance_ns = abs(self._next_fault_ns() - self._now())
+        is_fault_near = fault_distance_ns < INTERVAL_NS + FAST_INTERVAL_NS
+        interval_ns = FAST_INTERVAL_NS if is_fault_near else INTERVAL_NS
+        with suppress(TimeoutError):
+            async with asyncio.timeout(interval_ns / 1e9):
+                return await incarnation.requested_rounds.get()
+        return None
 
     async def _poll_once(self, incarnation: _Incarnation) -> None:
         await self._poll_status(incarnation)

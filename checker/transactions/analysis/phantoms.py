@@ -132,10 +132,10 @@ def _combined_answers(
     found_rows_only: Mapping[str, Solution], with_absent_rows: Mapping[str, Solution]
 ) -> dict[str, Solution]:
     """Return all answers; where both have one, absent rows count unless phantoms are allowed."""
-    return {
-        model: found_rows_only.get(model, answer) if model in ALLOW_PHANTOMS else answer
-        for model, answer in {**found_rows_only, **with_absent_rows}.items()
+    allowing_phantoms = {
+        model: answer for model, answer in found_rows_only.items() if model in ALLOW_PHANTOMS
     }
+    return {**found_rows_only, **with_absent_rows, **allowing_phantoms}
 
 
 def _proven_violations(

@@ -93,6 +93,7 @@ def check_causal(
         wr_edges = np.repeat(accesses.writer, np.diff(accesses.reader_offset)), accesses.reader
     session_edges = _edges_of_kind(graph, PROCESS) if sessions else _NO_PAIRS
 
+    # A *chain* is a sequence of transactions that a single client could have executed.
     chains = chains_of(inferred)
     if _suits_vector_clocks(inferred, chains, session_edges):
         # Suppose first that each transaction knew of all earlier ones of its client. A history

@@ -36,6 +36,7 @@ def inapplicable(kinds: Iterable[str], impact: Impact) -> dict[str, str]:
         resource = resource_of(kind)
         if without_variant(kind) == "partition" and impact.used.get(Resource.QUORUM_LINKS):
             continue  # The nodes never talk, but a partition cuts the clients that coordinate them.
+        # A resource that is missing from ``used`` was not measured, so its faults may still apply.
         if resource and impact.used.get(resource) is False:
             bypassed = f"the {resource.value} are out of Hearsay's reach"
             reasons[kind] = bypassed if resource in impact.bypassed else _REASONS[resource]
@@ -45,7 +46,7 @@ def inapplicable(kinds: Iterable[str], impact: Impact) -> dict[str, str]:
 def has_sampled_faults(task: Task, choices: Sequence[Choices]) -> bool:
     """Return whether the campaign has chosen the faults of ``task``, and the user named none."""
     index = task.choices_index
-    return index is not None and FAULTS in task.sampled and not choices[index].has_pool
+    return index is not None and FAULTS in task.sampled and not choices[index].has_named_faults
 
 
 def is_wasted(task: Task, choices: Sequence[Choices], impact: Impact) -> bool:
@@ -75,4 +76,5 @@ def adapted(task: Task, choices: Sequence[Choices], impact: Impact) -> Task | No
 def _ruled_out_values(task: Task, choices: Choices) -> set[str]:
     """Return the values that cannot go with those of ``task``: "kill", say, with too few nodes."""
     chosen = task.sampled.items()
-    return {value for cause, (_option, value) in choices.conflicts if cause in chosen}
+    ruled_out = (other for one, other in choices.conflicts if one in chosen)
+    return {value for _option, value in ruled_out}

@@ -169,7 +169,7 @@ class _ChoicesBuilder:
             fixed=self._fixed,
             values={name: some for name, some in values.items() if some and self._may_vary(name)},
             kinds=faults.kinds,
-            has_pool=bool(self._fault_pool),
+            has_named_faults=bool(self._fault_pool),
             conflicts=tuple(conflicts),
             tuning=self._tuning_settings(values),
             contended=tuple(filter(self._may_choose_key_count, workloads)),

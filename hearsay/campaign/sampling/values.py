@@ -50,7 +50,7 @@ class Choices(Struct, frozen=True, kw_only=True):
         fixed: The options that the user has set, as they were typed.
         values: The values of each thing that varies, the most promising first.
         kinds: For each kind of fault in ``values``, the names that its faults have in journals.
-        has_pool: True if the user has named ``kinds``; the first is then part of most runs.
+        has_named_faults: True if the user has named ``kinds``; the first is then in most runs.
         conflicts: Pairs of values that no run can have together.
         tuning: The settings whose variants leave the system's guarantee as it is.
         contended: The workloads that can be told how many keys to use.
@@ -66,7 +66,7 @@ class Choices(Struct, frozen=True, kw_only=True):
     fixed: dict[str, Any]
     values: dict[str, tuple[str, ...]]
     kinds: dict[str, tuple[str, ...]]
-    has_pool: bool = False
+    has_named_faults: bool = False
     conflicts: tuple[tuple[OptionValue, OptionValue], ...] = ()
     tuning: tuple[str, ...] = ()
     contended: tuple[str, ...] = ()

@@ -83,7 +83,7 @@ def _coverage(
         not_reached.pop(WORKLOAD, None)
 
     # The user has named the faults of a pool, so only the others are ever left out as useless.
-    without_pool = (choices for choices in all_choices if not choices.has_pool)
+    without_pool = (choices for choices in all_choices if not choices.has_named_faults)
     impact = sum((result.impact for result in runs if result.impact), Impact())
     useless = inapplicable((kind for choices in without_pool for kind in choices.kinds), impact)
     missing = (kind for kind in _not_injected(all_choices, runs) if (FAULTS, kind) in values)

@@ -116,7 +116,9 @@ def _missing_failovers(
             task = tasks[result.task]
             # Each configuration of a system must show a failover by itself.  But a matrix with a
             # fault_pool may get too few runs for that, so all such runs of a system count together.
-            is_pooled = task.choices_index is not None and choices[task.choices_index].has_pool
+            is_pooled = (
+                task.choices_index is not None and choices[task.choices_index].has_named_faults
+            )
             subject = task.options.system if is_pooled else task.configuration
             attempts.setdefault(subject, []).extend(result.impact.attempts)
 

@@ -35,12 +35,12 @@ class Failure(NamedTuple):
 class Need:
     """Something that a system must serve: a ``kind`` of call, or else the ``service`` of a ``key``.
 
-    Nodes go by their numbers.
+    One need is "cas", on any key; another is the writes of the key "x".  Nodes go by their numbers.
 
     Attributes:
         is_new: True for the writes of a key that the workload began to use after the first fault.
-        nodes_at_once: How many nodes have served this kind of call at once, mostly before the
-            first fault.
+        nodes_at_once: How many nodes have served this kind of call at once, before the first fault
+            or in a steady period after it.  ``recovery.py`` counts them.
         tried_op: The operation that tried it last.
         served: The latest operation that each node has served.
         failures: The operations that have failed at each node since then.
@@ -72,6 +72,7 @@ class Need:
     def record(
         self, op: int, node: int, began: Nanos, *, is_served: bool, has_effect: bool
     ) -> None:
+        """Note that the operation ``op`` has ended at ``node``."""
         self.tried_op = op
         # A node that cannot write may still answer a compare-and-set that finds another value.
         if is_served and not has_effect:

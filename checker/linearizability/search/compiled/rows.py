@@ -130,6 +130,7 @@ def step(mode: int, problem: Problem, memory: Memory, state: int, kind: int) -> 
     transition is not known yet; it is then noted in ``memory.misses``, for the JIT function's
     caller to get from the Python model. Both are negative, and no state is.
     """
+    # Each kind of op requires the state ``need`` and leaves the state ``put``; see ``problem.py``.
     need, put = problem.need, problem.put
     if mode == COUNTER:
         total = state + put[kind]
@@ -226,6 +227,7 @@ def insert(window: Window, memory: Memory, row: Int64s, flag: int, words: int) -
     """
     scalars, pool, pool_flag = memory.scalars, memory.pool, memory.pool_flag
     bucket = _bucket_of(memory, row, flag, words)
+    # A bucket with an old stamp counts as empty, so that the table never needs clearing.
     first = memory.heads[bucket] if memory.stamps[bucket] == scalars[STAMP] else _END_OF_BUCKET
 
     # Look in the bucket for a row that makes the new one redundant.

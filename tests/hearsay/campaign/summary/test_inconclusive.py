@@ -28,7 +28,7 @@ from hearsay.histories.cluster.resources import Resource
 from tests.hearsay.campaign.findings import findings, task_result
 
 FREE = Choices(fixed={}, values={}, kinds={"kill": (), "partition": ()})
-CHOICES = (FREE, replace(FREE, has_pool=True))
+CHOICES = (FREE, replace(FREE, has_named_faults=True))
 NO_VERDICT = "no live run with faults reached a verdict"
 MOST_LIVE = "most live runs with faults tested too little"
 NO_CLOCKS = Impact(used={Resource.CLOCKS: False})
