@@ -301,6 +301,9 @@ class LiveRun(RunListener):
 
         self._journal.write(*events)
 
+        # The final reads must show all that each node has.  Suppose that n1 lacks the end of a log:
+        # a roaming client would read the beginning there, and the rest at n2.
+        self._system.set_roaming(is_allowed=self._driver.phase is not Phase.FINAL)
         sent_ns = monotonic_ns()
         for process, call in calls.items():
             self._clients[process].send(call, partial(self._on_completion, process, call, sent_ns))

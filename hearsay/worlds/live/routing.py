@@ -46,6 +46,11 @@ class ClientRouter:
         self._permanently_down = permanently_down
         self._cut_off = cut_off
         self._leader: str | None = None
+        self._may_roam = True
+
+    def set_roaming(self, *, is_allowed: bool) -> None:
+        """Let roaming clients move on after each call, or keep each at its own node."""
+        self._may_roam = is_allowed
 
     def node_selector(self, node_index: int) -> Callable[[], str]:
         """Return a function that names the node for each call of a client."""
@@ -66,7 +71,7 @@ class ClientRouter:
                 return lambda: or_fallback(nodes[first])
             case Contact.ROAMING:
                 round_robin = itertools.cycle((*nodes[first:], *nodes[:first]))
-                return lambda: or_fallback(next(round_robin))
+                return lambda: or_fallback(next(round_robin) if self._may_roam else nodes[first])
             case Contact.LEADER:
                 return lambda: or_fallback(self._leader_for(nodes[first]))
             case _:

@@ -413,6 +413,9 @@ class LiveSystem:
             return ""
         return client.last_node
 
+    def set_roaming(self, *, is_allowed: bool) -> None:
+        self._router.set_roaming(is_allowed=is_allowed)
+
     async def follow_leader(self) -> None:
         await self._router.follow_leader()
 

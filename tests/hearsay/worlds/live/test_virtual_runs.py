@@ -133,6 +133,13 @@ def test_calls_go_where_the_option_clients_says(
     assert [" ".join(node[:3]) for node in nodes] == routes
 
 
+def test_roaming_clients_make_their_final_reads_at_their_own_nodes(virtual: VirtualCluster) -> None:
+    history = virtual.run(Store, options={"clients": "roaming"}).history
+    since, until = history.last_reads_from, history.last_reads_until
+    final = [op for op in history.ops if since <= op.invoked < until]
+    assert {(op.process % 3, op.node) for op in final} == {(0, "n0"), (1, "n1"), (2, "n2")}
+
+
 @pytest.mark.parametrize("declared", [None, 2])
 def test_a_node_may_stop_serving_only_if_that_is_declared(
     virtual: VirtualCluster, declared: int | None
