@@ -97,7 +97,7 @@ def test_setup_says_what_to_do_if_it_cannot_fetch_a_python(programs: Path) -> No
         fake(programs / name, OLD_PYTHON)
     done = run_setup(programs)
     assert done.returncode == 4
-    assert done.stderr.endswith("could not fetch Python 3.15; install it, and run ./setup again\n")
+    assert "could not fetch Python 3.15; check the network or install it" in done.stderr
 
 
 def test_setup_refuses_an_environment_of_an_old_python(programs: Path) -> None:
