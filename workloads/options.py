@@ -14,7 +14,17 @@ from collections.abc import Callable, Collection, Iterable, Mapping
 from dataclasses import dataclass, replace
 from enum import Enum
 from functools import cache
-from typing import Any, ClassVar, Final, Literal, TypeAlias, cast, get_args, get_origin
+from typing import (
+    Any,
+    ClassVar,
+    Final,
+    Literal,
+    TypeAlias,
+    TypeAliasType,
+    cast,
+    get_args,
+    get_origin,
+)
 
 import msgspec
 
@@ -231,8 +241,15 @@ def _class_options(owner_class: type, base: type) -> tuple[Option, ...]:
         for name, annotation in declared.items():
             if name.startswith("_") or hasattr(base, name):
                 continue
-            option_type = _resolve(ancestor, name, annotation)
-            if get_origin(option_type) is ClassVar:
+            if get_origin(annotation) is ClassVar:
+                continue
+            try:
+                option_type = _resolve(ancestor, name, annotation)
+            except BadSetting:
+                if hasattr(owner_class, name):
+                    raise
+                continue  # It is only declared, like ``connection: Connection``.
+            if get_origin(option_type) is ClassVar:  # The annotation was a string.
                 continue
 
             # A subclass that declares the option again without ``option`` keeps its description.
@@ -251,10 +268,13 @@ def _resolve(ancestor: type, name: str, annotation: object) -> Any:
     holder = type("Alone", (), {"__annotations__": {name: annotation}})
     holder.__module__ = ancestor.__module__
     try:
-        return typing.get_type_hints(holder)[name]
+        resolved = typing.get_type_hints(holder)[name]
+        while isinstance(resolved, TypeAliasType):
+            resolved = resolved.__value__
     except (NameError, TypeError, SyntaxError) as error:
         problem = f"a type annotation of {ancestor.__name__} is wrong: {error}"
         raise BadSetting(name, problem) from error
+    return resolved
 
 
 def _as_setting(value: object) -> Setting:

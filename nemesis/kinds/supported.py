@@ -145,7 +145,8 @@ def catalogue_of(system: System) -> Catalogue:
 def _own_kinds(system: System, methods: Mapping[str, FaultMethod]) -> dict[str, FaultKind]:
     kinds = {name: _custom_kind(name, method) for name, method in methods.items()}
     # A class attribute can declare a kind that is made of stock faults.
-    for name, member in inspect.getmembers(type(system)):
+    # ``getmembers`` would evaluate the annotations, which may name types that are not imported.
+    for name, member in inspect.getmembers_static(type(system)):
         if isinstance(member, FaultKind):
             kinds[name.replace("_", "-")] = member
     return kinds
