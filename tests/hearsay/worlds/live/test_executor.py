@@ -106,6 +106,9 @@ class System:
         del process, contact
         return Client(self._error)
 
+    def set_roaming(self, *, is_allowed: bool) -> None:
+        del is_allowed
+
     def node_of(self, client: Client, outcome: object) -> str:
         del outcome
         return client.last_node
