@@ -6,7 +6,6 @@ import math
 import multiprocessing
 import os
 import signal
-import warnings
 from collections.abc import Callable, Generator, Iterable, Iterator
 from multiprocessing.connection import Connection, wait
 from typing import Any, Self
@@ -14,7 +13,10 @@ from typing import Any, Self
 from hearsay.base.errors import EnvironmentFailure
 from hearsay.base.garbage_collection import relax_gc
 from hearsay.base.wall_clock import deadline_after
-from hearsay.system_under_test.programs.processes.parent import die_with_parent
+from hearsay.system_under_test.programs.processes.parent import (
+    allow_fork_with_threads,
+    die_with_parent,
+)
 
 _POLL_INTERVAL_S = 0.25
 """How long the pool waits for a result before it calls ``on_tick``; a guess."""
@@ -160,10 +162,8 @@ class _Worker[Item, Result]:
         self._process = context.Process(
             target=_serve, args=(work, child_end, os.getpid()), daemon=True
         )
-        # Python warns of any fork in a process with threads, such as those of pytest-xdist.  Where
-        # warnings are errors, that would end the campaign, although the worker has started.
-        with warnings.catch_warnings(action="ignore", category=DeprecationWarning):
-            self._process.start()
+        allow_fork_with_threads()
+        self._process.start()
         child_end.close()
 
     def kill_if_overdue(self) -> None:

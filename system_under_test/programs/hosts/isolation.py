@@ -20,7 +20,6 @@ import stat
 import sys
 import threading
 import traceback
-import warnings
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager, suppress
 from functools import partial
@@ -33,7 +32,10 @@ from hearsay.base.errors import EnvironmentFailure, HearsayError
 from hearsay.base.garbage_collection import suspend_gc
 from hearsay.system_under_test.programs.processes import linux
 from hearsay.system_under_test.programs.processes.child import describe_exit
-from hearsay.system_under_test.programs.processes.parent import die_with_parent
+from hearsay.system_under_test.programs.processes.parent import (
+    allow_fork_with_threads,
+    die_with_parent,
+)
 
 Notify: TypeAlias = Callable[[Any], None]
 
@@ -157,10 +159,11 @@ def handling_signals(handle: Callable[[int], object]) -> Iterator[None]:
 
 def _fork(main: Callable[[], int], caller: Connection) -> int:
     """Start a process that exits with the code ``main()``, or sends its error to ``caller``."""
+    allow_fork_with_threads()
     # Ending ``suspend_gc`` freezes all objects, so the child never collects our garbage. It would
     # crash in a finalizer that needs one of our threads, as those of gRPC do.
-    with suspend_gc(), warnings.catch_warnings(action="ignore", category=DeprecationWarning):
-        child = os.fork()  # It warns of threads.
+    with suspend_gc():
+        child = os.fork()
     if child:
         return child
     code = 1

@@ -12,6 +12,7 @@ import select
 import signal
 import sys
 import threading
+import warnings
 from typing import Final
 
 from hearsay.system_under_test.programs.processes.errors import ChildExitCode, LiveError
@@ -77,3 +78,12 @@ def fail(error: Exception, code: ChildExitCode) -> ChildExitCode:
     """Print the error that ends this process on stderr; return ``code``."""
     sys.stderr.write(f"{error}\n")
     return code
+
+
+def allow_fork_with_threads() -> None:
+    """Switch off Python's warning of a fork in a process with threads; call this before a fork.
+
+    Where warnings are errors, as they often are under pytest, the fork would raise although the
+    child has started.  The filter stays: ``catch_warnings`` fails if two threads fork at once.
+    """
+    warnings.filterwarnings("ignore", r"This process .* is multi-threaded", DeprecationWarning)
