@@ -179,6 +179,7 @@ def _measure(
     """Run the tests at ``positions``, and return those that pass, with their ``wanted`` lines."""
     tracer = coverage.Coverage(data_file=None, config_file=False, include=list(map(str, paths)))
     tracer.set_option("run:disable_warnings", ["no-data-collected"])  # It may get no tests.
+    tracer.set_option("run:core", "ctrace")  # The default core cannot tell which test ran a line.
     seconds = {}
     with _temporary_root(), tracer.collect():
         for position, following in zip(positions, (*positions[1:], None), strict=False):
