@@ -73,6 +73,8 @@ def with_recorded_state(workload: Workload, events: Iterable[Event]) -> Workload
     if not recorded:
         return workload
 
+    # Suppose that a workload counts its calls in ``self.sent``, and that a checker uses the count.
+    # When a stored run is checked, the workload is loaded anew, and its count is 0 again.
     present = state_of(workload)
     names = recorded if workload.checker_state is None else workload.checker_state
     differing = [name for name in names if name in recorded and present.get(name) != recorded[name]]

@@ -107,6 +107,8 @@ def catalogue_of(system: System) -> Catalogue:
         required = _requirements(fault)
         return next((mechanisms[key] for key in mechanisms if key in required), _METHODS)
 
+    # A fault may be impossible on this machine, or for this system.  It is *forbidden* if only the
+    # machine stands in its way.
     @cache
     def machine_reason(chosen: Mechanism) -> str | None:
         return chosen.unsupported_reason()

@@ -95,6 +95,8 @@ def _by_substring(ops: Sequence[Op], initial: str) -> list[list[int]]:
     Each piece that was written or appended gets an extra graph node, which depends on the ops that
     wrote it.  A read depends on the nodes of the pieces that may make up its answer.
     """
+    # With two appends of "a" at positions 0 and 1, and a read of "a" at 2, the piece is node 3.
+    # The read depends on 3, and 3 on 0 and 1.
     node_of_piece: dict[str, int] = {}
     graph: list[list[int]] = [[] for _ in ops]
     for position, op in enumerate(ops):

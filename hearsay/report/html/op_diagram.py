@@ -111,6 +111,8 @@ def layout_ops(
     found = _known_ops(history, evidence)
     if not found:
         return None
+
+    # If there are too many to draw, keep those that completed last: the culprit is usually one.
     ops = sorted(found, key=lambda op: (op.completed, op.index))[-OPS_MAX:]
     ops.sort(key=lambda op: op.index)
 
