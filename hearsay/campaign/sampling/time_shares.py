@@ -21,6 +21,7 @@ class TimeShares:
         self._measured_s = [0.0] * len(matrices)
         self._measured_count = [0] * len(matrices)
         self._running: dict[int, Task] = {}
+        self._start_count = 0
 
     def in_turn(self, tasks: Iterable[Task]) -> Iterator[Task]:
         """Yield ``tasks``, each when it is asked for; those of one matrix keep their order."""
@@ -29,13 +30,19 @@ class TimeShares:
             queues[task.matrix].append(task)
         while queues:
             matrix_index = min(queues, key=lambda matrix: self._rank(queues[matrix][0]))
-            yield queues[matrix_index].popleft()
-            if not queues[matrix_index]:
+
+            # The matrix keeps its turn until one of its runs begins.  At the end of a campaign, the
+            # caller skips thousands that do not fit, and ranking each would take most of a minute.
+            queue, start_count = queues[matrix_index], self._start_count
+            while queue and self._start_count == start_count:
+                yield queue.popleft()
+            if not queue:
                 del queues[matrix_index]
 
     def on_start(self, task: Task) -> None:
+        self._start_count += 1
         # The retries of earlier failures run first.  If their time counted, their matrix would then
-        # rank last, and the budget might end before its required run.
+        # rank last, and the budget might end before its first new run.
         if task.earlier_failure is None:
             self._running[task.number] = task
 

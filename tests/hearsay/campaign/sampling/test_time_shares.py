@@ -58,3 +58,10 @@ def test_a_run_under_way_keeps_its_matrix_from_taking_every_worker() -> None:
         shares.on_start(task)
         began.append(task.live)
     assert began == [False, True, False]
+
+
+def test_a_matrix_keeps_its_turn_while_its_runs_are_skipped() -> None:
+    shares = TimeShares([matrix("live", 1), matrix("live", 1)])
+    lengths = [(0, 10), (0, 99), (1, 20)]
+    tasks = [Task.of(0, {"time_s": time_s}, matrix=owner, live=True) for owner, time_s in lengths]
+    assert list(shares.in_turn(tasks)) == tasks
