@@ -106,8 +106,8 @@ RULES: Final[Mapping[Cause, Rule]] = {
     ),
     Cause.LITTLE_TESTED: Rule(
         "A campaign tolerated too many runs, checked hardly any answers, or left out something"
-        " that it was meant to test: live or simulated runs, a failover, a version, or a fault"
-        " that you named."
+        " that it was meant to test: live or simulated runs, a system, a failover, a version, or a"
+        " fault that you named."
     ),
     Cause.SELF_TEST_FAILED: Rule(
         "The checkers missed the bug that a campaign plants as a self-test."

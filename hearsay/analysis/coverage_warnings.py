@@ -108,6 +108,7 @@ def coverage_warnings(
     )
 
     return [
+        *WarningKind.CUT_SHORT.of(note.text for note in notes if note.topic == "cut-short"),
         *skipped,
         *WarningKind.INTERFERENCE.of(interferences.values()),
         *WarningKind.CLIENT_TROUBLE.of(_client_trouble(history, fault_free_calls)),

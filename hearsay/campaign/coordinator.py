@@ -51,7 +51,7 @@ from hearsay.campaign.spec import (
 from hearsay.campaign.summary.summary import is_finished, planned_tasks
 from hearsay.campaign.task import Task, required_tasks
 from hearsay.campaign.triage import SHRINK_MARGIN_S, Triage
-from hearsay.campaign.workers.jobs import CanaryJob, Job, RunJob, ShrinkJob
+from hearsay.campaign.workers.jobs import CanaryJob, Job, RerunJob, RunJob, ShrinkJob
 from hearsay.store.index import RunFilter, RunIndex
 from hearsay.store.provenance import git_commit
 from hearsay.store.store import CAMPAIGNS, RunDirectory, RunStore, make_unique_dir
@@ -190,6 +190,7 @@ class Coordinator:
 
         self._required = required_tasks(self.tasks)
         self._started = set(self.results.by_task)
+        self._under_way: list[Job] = []
         self._startup = StartupTracker(self.tasks, self.results)
         self._shares = TimeShares(record.spec.matrix)
         self._lines = LineTracker(record.changes)
@@ -223,6 +224,14 @@ class Coordinator:
         return self._limit_s - self.elapsed_s
 
     @property
+    def has_runs_under_way(self) -> bool:
+        return any(isinstance(job, RunJob) for job in self._under_way)
+
+    @property
+    def is_examining_failure(self) -> bool:
+        return any(isinstance(job, ShrinkJob | RerunJob) for job in self._under_way)
+
+    @property
     def is_unable_to_start(self) -> bool:
         """Return whether all results so far are of random runs that could not be made."""
         return all(
@@ -249,23 +258,24 @@ class Coordinator:
         except _FailedFast:
             return EndReason.ENOUGH_FAILURES
         except _OutOfTime:
-            # Extra runs that were never begun do not count as pending.
-            pending = pending_tasks(planned_tasks(self.tasks, self.results), self.results)
-            return EndReason.BUDGET_SPENT if pending else self._end_reason
+            pass
+
+        left_out = pending_tasks(planned_tasks(self.tasks, self.results), self.results)
+        if left_out and self._end_reason is EndReason.COMPLETE:
+            return EndReason.BUDGET_SPENT
         return self._end_reason
 
     def check_deadline(self) -> None:
         """End ``run`` if the time is over; call this while it waits.
 
-        A run that has begun is always awaited: its worker interrupts it if it takes too long. So is
-        the shrinking with which a campaign fails fast, which has a time limit of its own.
+        A run that has begun is always awaited, because it knows the time limit itself. So is the
+        shrinking with which a campaign fails fast, which has a time limit of its own.
 
         The workers call this from their ``on_tick``, so the error arises within ``run``, which
         catches it.
         """
         has_overrun = self.elapsed_s > OVERRUN_FACTOR * self._limit_s
-        have_runs_ended = self._started <= self.results.by_task.keys()
-        if has_overrun and have_runs_ended and not self._is_search_over:
+        if has_overrun and not self.has_runs_under_way and not self._is_search_over:
             raise _OutOfTime
 
     def _run_tasks(self) -> None:
@@ -305,11 +315,16 @@ class Coordinator:
 
     def _run_phase(self, phase: str, items: Iterable[Job], total: int = 1) -> None:
         self._watcher.on_phase(phase, total)
-        for _, record in self._workers.imap_unordered(items):
+        for job, record in self._workers.imap_unordered(map(self._hand_out, items)):
+            self._under_way.remove(job)
             if isinstance(record, TaskResult):
                 self._record_run(record)
             else:
                 self._record_other_job(record)
+
+    def _hand_out(self, job: Job) -> Job:
+        self._under_way.append(job)
+        return job
 
     def _record_run(self, result: TaskResult) -> None:
         sizes = self._sizes.pop(result.task, {})
@@ -383,8 +398,6 @@ class Coordinator:
                 self.tasks[task.number] = sized
                 self._sizes[task.number] = sizes
                 yield sized
-            elif not task.is_extra:
-                self._end_reason = EndReason.BUDGET_SPENT
 
     def _unstarted_tasks(self) -> Iterator[Task]:
         """Yield the runs that have not begun: retries of earlier failures, and then the others."""
@@ -409,7 +422,7 @@ class Coordinator:
             return False
         if not task.is_extra:  # The campaign has planned this very run anyway.
             return True
-        if self._is_first_retry(task):  # It is always made.
+        if task.number in self._required:
             return True
         if self.results.has_come_back(
             self._earlier[task.earlier_failure].signature, task, self.tasks
@@ -425,25 +438,14 @@ class Coordinator:
         result = self.results.by_task.get(task.number)
         return task.expected_seconds if result is None else result.seconds
 
-    def _is_first_retry(self, task: Task) -> bool:
-        return task.earlier_failure is not None and not self._started
-
     def _has_time_for(self, task: Task) -> bool:
-        is_required = (
-            self._is_first_retry(task)
-            or task.number in self._required
-            or self._must_retry_at_lower_rate()
-        )
-        if is_required:
+        if task.number in self._required and not self._has_begun_run_in(task.mode):
             return True
         expected_s = self._estimates.expected_s(RunJob(task=task))
         return self._fits(expected_s + self._triage().reserved_s())
 
-    def _must_retry_at_lower_rate(self) -> bool:
-        """Return whether the only run so far has overloaded the system, and so proved nothing."""
-        if len(self._started) != 1:
-            return False
-        return any(result.is_overloaded for result in self.results.by_task.values())
+    def _has_begun_run_in(self, mode: str) -> bool:
+        return any(self.tasks[number].mode == mode for number in self._started)
 
     def _sizes_for(self, task: Task) -> dict[str, float]:
         # Sizing only lengthens a run, and takes too long for thousands that will not fit.

@@ -68,8 +68,10 @@ class Estimates:
                 return min(self._budget.shrink_s, _SHRINK_USEFUL_MIN_S)
             case RunJob(task=task) | RerunJob(task=task) if task.is_random:
                 return task.expected_seconds + median_high(self._overheads_s or [0.0])
-            case RunJob(task=task) | RerunJob(task=task):
+            case RunJob(task=task) | RerunJob(task=task) if task.live:
                 return max(task.expected_seconds, self._slowest_s[task.matrix])
+            case RunJob(task=task) | RerunJob(task=task):
+                return self._slowest_s[task.matrix] or task.expected_seconds
             case CanaryJob():
                 return 0.0
 

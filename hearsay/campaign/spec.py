@@ -441,15 +441,13 @@ def _axes(matrix: Matrix) -> Iterator[_Axis]:
 def _listed_tasks(matrix: Matrix, seeds: range) -> Iterator[Task]:
     options = zip(_raw_combinations(matrix), combinations(matrix), strict=True)
     for seed, (fixed, given) in product(seeds, options):
-        # Fresh seeds only fill the time, but each live combination must be run at least once.
-        is_first_live = matrix.is_live and seed == seeds[0]
         yield Task.of(
             seed,
             without_ineffective(given),
             live=matrix.is_live,
             fixed=fixed,
             explore=matrix.explore,
-            is_extra=isinstance(matrix.seeds, FreshSeeds) and not is_first_live,
+            is_extra=isinstance(matrix.seeds, FreshSeeds),
         )
 
 

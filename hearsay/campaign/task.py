@@ -26,7 +26,7 @@ LIVE_OVERHEAD_S: Final = 12.0
 final reads and the checks."""
 
 SIMULATED_RUN_S: Final = 2.0
-"""The seconds that a simulated run is expected to take, until some have been measured."""
+"""The seconds that a simulated run is expected to take if its length is not given."""
 
 SETTING_SHORTCUTS: Final = ("bug", "reads")
 """These options are short for settings of the built-in cluster."""
@@ -112,9 +112,10 @@ class Task(Struct, frozen=True, kw_only=True):
     @property
     def expected_seconds(self) -> float:
         """Return a rough estimate of the run's seconds, for as long as none were measured."""
-        if not self.live:
-            return SIMULATED_RUN_S
         options = self.options
+        if not self.live:
+            # Under a heavy load, the simulator is no faster than real time.
+            return options.time_s if "time_s" in self.explicit else SIMULATED_RUN_S
         if options.schedule is not None:  # The file may need more time.
             options = options_for_schedule(options, load_catalogue(options))
         return options.time_s + LIVE_OVERHEAD_S
@@ -154,6 +155,11 @@ class Task(Struct, frozen=True, kw_only=True):
                 parts.append(f"{name}={PurePath(str(value)).name}")
         return " ".join(parts)
 
+    @property
+    def user_options(self) -> str:
+        """Return the ``scope`` with the system's settings: all that the user has chosen."""
+        return " ".join((self.scope, *pairs_in(self.settings)))
+
     def with_options(self, changes: GivenOptions) -> Task:
         """Return this run with other values for some fields of its ``options``."""
         options = structs.replace(self.options, **changes)
@@ -183,24 +189,15 @@ class Task(Struct, frozen=True, kw_only=True):
 
 
 def required_tasks(tasks: Sequence[Task]) -> set[int]:
-    """Return the numbers of the runs that are made however short the time is.
+    """Return the numbers of the runs that are made if no other run of their world fits the time.
 
-    1. For each of a campaign's ``Choices``: its first run with faults, or else its first run.
-    2. If live matrices that are not random have fresh seeds: the first of their runs, again one
-       with faults if possible.  Otherwise quick simulated runs could use up all the time.
+    There is one for the live world, and one for the simulator.  It repeats an earlier failure if
+    possible, and otherwise has faults if possible.
     """
-    ordinary = [
-        task for task in tasks if not task.is_startup_check and task.earlier_failure is None
-    ]
-    ordinary.sort(key=lambda task: not task.faults)  # Those with faults come first.
+    runs = [task for task in tasks if not task.is_startup_check]
+    runs.sort(key=lambda task: (task.earlier_failure is None, not task.faults))
 
-    first_by_choices: dict[int | None, int] = {}
-    for task in ordinary:
-        if task.is_random:
-            first_by_choices.setdefault(task.choices_index, task.number)
-    required = set(first_by_choices.values())
-
-    listed_live = [task for task in ordinary if task.live and not task.is_random]
-    if any(task.is_extra for task in listed_live):
-        required.add(listed_live[0].number)
-    return required
+    first_by_mode: dict[str, int] = {}
+    for task in runs:
+        first_by_mode.setdefault(task.mode, task.number)
+    return set(first_by_mode.values())

@@ -16,6 +16,7 @@ class WarningKind(Enum):
     EARLY_FAULT = "early fault"
     SILENT_NODE = "silent node"
     UNAVAILABLE = "unavailable during faults"
+    CUT_SHORT = "cut short"
     SKIPPED_FAULT = "skipped fault"
     MISSING_POLLS = "missing polls"
     CONTRADICTING_POLLS = "contradicting polls"

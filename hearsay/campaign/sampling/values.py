@@ -46,7 +46,7 @@ class Choices(Struct, frozen=True, kw_only=True):
 
     Attributes:
         matrix: The index of the ``[[matrix]]`` that asks for these runs.
-        budget_s: The campaign's time limit; no run takes more than half of it.
+        budget_s: The campaign's time limit; a run is planned for half of it at most, or for 10 s.
         fixed: The options that the user has set, as they were typed.
         values: The values of each thing that varies, the most promising first.
         kinds: For each kind of fault in ``values``, the names that its faults have in journals.

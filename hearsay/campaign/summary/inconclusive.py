@@ -8,6 +8,7 @@ from dataclasses import dataclass
 from typing import Final
 
 from hearsay.campaign.records import (
+    EVERY_WAY_OF_LOSS,
     KNOWN,
     NO_EFFECT,
     TOLERATED,
@@ -77,6 +78,7 @@ def inconclusive_reasons(
         gaps.insert(0, "the campaign overloaded the system; give it more time, or a low --rate")
     yield from (InconclusiveReason(Cause.LITTLE_TESTED, gap) for gap in gaps)
 
+    yield from _untested_systems(tasks, results)
     yield from _inapplicable_requests(record.choices, tasks, results)
     yield from _missed_goals(tasks, results)
     yield from _too_few_answers(tasks, results)
@@ -139,6 +141,24 @@ def _live_runs(
         if task.live:
             by_system.setdefault(task.options.system, []).append((task, result))
     return by_system
+
+
+def _untested_systems(
+    tasks: Sequence[Task], results: CampaignResults
+) -> Iterator[InconclusiveReason]:
+    """Yield a reason for each system that got no live run, although another system did.
+
+    A campaign may leave out some options for lack of time.  But the runs of one system say nothing
+    about another.
+    """
+    tested = _live_runs(tasks, results)
+    if not tested:
+        return  # That has a reason of its own.
+    for system in dict.fromkeys(task.options.system for task in tasks if task.live):
+        if system not in tested:
+            headline = "one of the systems got no run"
+            detail = f"no run tested {system}; give the campaign more time"
+            yield InconclusiveReason(Cause.LITTLE_TESTED, detail, headline=headline)
 
 
 def _total_impact(runs: Iterable[tuple[Task, TaskResult]]) -> Impact:
@@ -230,10 +250,13 @@ def _missed_goals(tasks: Sequence[Task], results: CampaignResults) -> Iterator[I
         if count:
             continue
         headline = f"no run tested {goal}"
-        advice = (
-            "'hearsay run' explains why a fault has no effect; an upgrade test needs longer runs"
-            " to reach more versions"
-        )
+        if goal == EVERY_WAY_OF_LOSS:
+            advice = "give the campaign more time"
+        else:
+            advice = (
+                "'hearsay run' explains why a fault has no effect; an upgrade test needs longer"
+                " runs to reach more versions"
+            )
         detail = f"{headline} in {system}; {advice}"
         yield InconclusiveReason(Cause.LITTLE_TESTED, detail, headline=headline)
 

@@ -13,7 +13,6 @@ from xml.etree import ElementTree as ET
 
 from hearsay.campaign.failures.groups import signature_of
 from hearsay.campaign.records import CampaignResults, TaskResult
-from hearsay.campaign.sampling.values import pairs_in
 from hearsay.campaign.summary import wording
 from hearsay.campaign.summary.summary import Summary
 from hearsay.campaign.task import Task
@@ -33,7 +32,7 @@ def junit(summary: Summary, tasks: Sequence[Task], results: CampaignResults) -> 
     """
     runs: dict[str, list[tuple[Task, TaskResult]]] = {}
     for task in tasks:
-        made = runs.setdefault(" ".join((task.scope, *pairs_in(task.settings))), [])
+        made = runs.setdefault(task.user_options, [])
         if result := results.by_task.get(task.number):
             made.append((task, result))
 
@@ -47,7 +46,11 @@ def junit(summary: Summary, tasks: Sequence[Task], results: CampaignResults) -> 
         problem = f"{wording.headline(summary)} {wording.describe_end_reason(summary)}"
 
     properties = {"campaign": summary.campaign, **wording.versions(summary)}
-    notes = [*wording.earlier_lines(summary), *wording.warnings(summary)]
+    notes = [
+        *wording.earlier_lines(summary),
+        *wording.left_out_lines(summary),
+        *wording.warnings(summary),
+    ]
     return _junit_xml(suite, [*cases, _campaign_case(problem)], properties, notes)
 
 

@@ -34,7 +34,7 @@ from hearsay.campaign.summary.table import (
     counts_by_mode,
     summary_table,
 )
-from hearsay.campaign.task import Task, required_tasks
+from hearsay.campaign.task import Task
 from hearsay.checker.metrics.impact import Impact
 from hearsay.checker.verdicts.causes import RULES
 from hearsay.nemesis.kinds.kinds import without_variant
@@ -144,6 +144,7 @@ class Summary(Struct, frozen=True, kw_only=True):
         hearsay: Hearsay's own version.
         verdict: That of the worst run; ``KNOWN`` in place of "valid" if a known failure showed.
         tasks: The number of planned runs; of extra ones, only those that were made.
+        left_out: The combinations of options that got no run, each with the number of its matrix.
         counts: The number of runs for each verdict.
         impacts: What the faults did, in the "live" and in the "simulated" runs.
         calls: The number of successful calls in the runs that were checked.
@@ -168,6 +169,7 @@ class Summary(Struct, frozen=True, kw_only=True):
     verdict: str
     exit_code: int
     tasks: int
+    left_out: tuple[str, ...] = ()
     counts: dict[str, int]
     impacts: dict[str, Impact] = {}
     calls: int = 0
@@ -227,7 +229,8 @@ def summarize(
 
     ``tests`` has the path of each group's pytest file, by the task number of its first run.
     """
-    table = summary_table(planned_tasks(tasks, results), results)
+    planned = planned_tasks(tasks, results)
+    table = summary_table(planned, results)
     reasons = tuple(inconclusive_reasons(record, tasks, results, end_reason, table))
     code = _campaign_exit_code(results, reasons)
     runs = results.by_task.values()
@@ -249,7 +252,10 @@ def summarize(
         ending=end_reason,
         verdict=KNOWN if code is ExitCode.VALID and counts[KNOWN] else _VERDICT_BY_EXIT_CODE[code],
         exit_code=code,
-        tasks=len(planned_tasks(tasks, results)),
+        tasks=len(planned),
+        left_out=tuple(
+            f"matrix {task.matrix + 1}: {task.user_options}" for task in _left_out(tasks, results)
+        ),
         counts=counts,
         impacts=_impacts_by_mode(tasks, runs),
         calls=sum(result.calls for result in runs if result.is_conclusive),
@@ -286,11 +292,21 @@ def _summarize_canary(results: CampaignResults) -> CanarySummary | None:
 
 def planned_tasks(tasks: Sequence[Task], results: CampaignResults) -> list[Task]:
     """Return the tasks that were made, or that should have been."""
-    required = required_tasks(tasks)
+    expected = {*results.by_task, *(task.number for task in _left_out(tasks, results))}
+    return [task for task in tasks if not task.is_extra or task.number in expected]
+
+
+def _left_out(tasks: Sequence[Task], results: CampaignResults) -> list[Task]:
+    """Return one task for each combination of a matrix's options that has got no run."""
+    by_options: dict[tuple[int, str], list[Task]] = defaultdict(list)
+    for task in tasks:
+        if not task.is_startup_check:
+            by_options[task.matrix, repr(task.fixed)].append(task)
+
     return [
-        task
-        for task in tasks
-        if not task.is_extra or task.number in results.by_task or task.number in required
+        own[0]
+        for own in by_options.values()
+        if not any(task.number in results.by_task for task in own)
     ]
 
 

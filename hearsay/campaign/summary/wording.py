@@ -277,6 +277,13 @@ def earlier_lines(summary: Summary) -> list[str]:
     ]
 
 
+def left_out_lines(summary: Summary) -> list[str]:
+    """Name the combinations of options for which the campaign had no time."""
+    if summary.ending is not EndReason.BUDGET_SPENT:
+        return []
+    return [f"Left out of {printable(options)}" for options in summary.left_out]
+
+
 def describe_known(known: KnownSummary) -> str:
     """Return the signature of a known failure, and the conditions under which it is accepted."""
     return known.signature + (f" if {known.conditions}" if known.conditions else "")

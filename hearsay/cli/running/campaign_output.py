@@ -31,6 +31,8 @@ from hearsay.worlds.run_result import debug_lines
 
 GROUPS_MAX: Final = 4
 """The console shows the first failure with its proof, and this many in all."""
+LEFT_OUT_MAX: Final = 5
+"""The console names this many of the combinations of options that got no run."""
 
 
 class CampaignProgress:
@@ -46,6 +48,7 @@ class CampaignProgress:
         self._total = 0
         self._counts: Counter[str] = Counter()
         self._signatures: set[str] = set()
+        self._overtime_messages: set[str] = set()
 
     def attach(self, coordinator: Coordinator, seed: int | None) -> None:
         """Print the size of the campaign, and how much of it was done before."""
@@ -75,7 +78,24 @@ class CampaignProgress:
             stage = f"{self._phase}, {self._done:,} of {self._total:,} done"
         else:
             fraction, stage = seconds / limit_s, self._phase
+            if seconds > limit_s:
+                self._explain_overtime(self._coordinator)
         self.line.show(seconds, f"{stage}: {wording.format_counts(self._counts)}", fraction)
+
+    def _explain_overtime(self, coordinator: Coordinator) -> None:
+        if coordinator.has_runs_under_way:
+            message = (
+                "The time is up, so the last runs are ending. One that is already failing goes on"
+                " until it has a verdict."
+            )
+        elif coordinator.is_examining_failure:
+            message = "The time is up, but a failed run is still being shrunk or repeated."
+        else:
+            return
+
+        if message not in self._overtime_messages:
+            self._overtime_messages.add(message)
+            self._console.print(message, style="dim")
 
     def on_phase(self, phase: str, total: int) -> None:
         self._phase, self._done, self._total = phase, 0, total
@@ -111,9 +131,8 @@ def print_summary(
             console.print(f"  {line}")
     for line in wording.earlier_lines(summary):
         console.print(f"  {line}")
-    # Say why it ended only if that left work undone; with ENOUGH_FAILURES, the user asked to stop.
-    if verbose or summary.ending in (EndReason.BUDGET_SPENT, EndReason.INTERRUPTED):
-        console.print(f"  {wording.describe_end_reason(summary)}", style="yellow")
+    for line in _ending_lines(summary, verbose=verbose):
+        console.print(f"  {line}", style="yellow")
 
     if verbose or not failures_on_top:
         warnings = wording.warnings(summary, with_routine=verbose)
@@ -132,6 +151,18 @@ def _leading_groups(summary: Summary, groups: Sequence[FailureGroup]) -> list[Fa
     if summary.exit_code == ExitCode.INVALID:
         return [group for group in groups if group.verdict == "invalid"]
     return [group for group in groups if group.members[0].is_bad_input]
+
+
+def _ending_lines(summary: Summary, *, verbose: bool) -> Iterator[str]:
+    # Say why it ended only if that left work undone; with ENOUGH_FAILURES, the user asked to stop.
+    if verbose or summary.ending in (EndReason.BUDGET_SPENT, EndReason.INTERRUPTED):
+        yield wording.describe_end_reason(summary)
+
+    left_out = wording.left_out_lines(summary)
+    shown = left_out if verbose else left_out[:LEFT_OUT_MAX]
+    yield from shown
+    if rest := len(left_out) - len(shown):
+        yield f"The summary lists {rest:,} more."
 
 
 def _known_lines(summary: Summary) -> Iterator[str]:

@@ -45,7 +45,7 @@ class FaultScheduler:
 
     def __init__(self, faults: Sequence[FaultTime], options: DriverOptions, outbox: Outbox) -> None:
         self.start = Nanos(0)
-        self._begins_faults = True
+        self._reason_to_skip = ""
         self.injection_steps = 0
         self._planned = faults
         self._outbox = outbox
@@ -62,6 +62,8 @@ class FaultScheduler:
             self._pacer = Pacer(
                 faults, options, failover=self.failover, stalls=self._stalls, progress=self.progress
             )
+        self._follows_stalls = self._pacer is not None or options.cutoff < FOREVER
+        """Other runs need not know about stalls, and save that work at every call."""
         # In a paced run the queue starts empty.  The pacer releases each of the planned faults into
         # it, with its actual time.
         self.queue = FaultQueue(() if self._pacer else faults)
@@ -91,15 +93,24 @@ class FaultScheduler:
     @property
     def is_stalled(self) -> bool:
         """Return whether a paced run has tried reads or writes in vain for more than a moment."""
-        return self._stalls.is_stalled
+        return self.is_paced and self._stalls.is_stalled
+
+    def is_failing(self, *, since: Nanos) -> bool:
+        """Return whether the system must serve, and has yet to show that it does at ``since``."""
+        if not self._stalls.must_serve:
+            return False
+        # Just after a fault, all clients may wait at the lost node, so that no call has failed yet.
+        if self.is_injecting or not self.progress.has_enough_successes:
+            return True
+        return self._stalls.stall_end_ns(since - self.start) is not None
 
     def begin(self, now: Nanos) -> None:
         """Count the times of the schedule from ``now``."""
         self.start = now
 
-    def allow_new_faults(self, *, is_allowed: bool) -> None:
-        """Say whether the faults that have not begun may still begin, or are to be left out."""
-        self._begins_faults = is_allowed
+    def skip_new_faults(self, reason: str) -> None:
+        """Leave out the faults that have not begun; an empty ``reason`` lets them begin again."""
+        self._reason_to_skip = reason
 
     def next_due(self) -> Nanos:
         """Return when the next fault is due; ``FOREVER`` or later if that is not known."""
@@ -205,7 +216,7 @@ class FaultScheduler:
             self.progress.count_from(next_op, now - self.start)
 
     def record_invocation(self, op: int, call: Call, now: Nanos) -> None:
-        if self._pacer is not None:  # Only a paced run follows stalls.
+        if self._follows_stalls:
             self._stalls.record_invocation(op, call, now - self.start)
 
     def record_completion(
@@ -215,7 +226,7 @@ class FaultScheduler:
         self.progress.record_call(
             op, call, outcome, node=node, deposed=self.failover.cut_off, now_ns=elapsed_ns
         )
-        if self._pacer is not None and isinstance(outcome, Ok):
+        if self._follows_stalls and isinstance(outcome, Ok):
             self._stalls.record_success(op, call, outcome, node, elapsed_ns)
 
     def postpone(self, postponed: Callable[[Nanos], Nanos]) -> None:
@@ -254,8 +265,8 @@ class FaultScheduler:
 
     def _inject(self, due: Due, now: Nanos) -> None:
         number = due.fault
-        if not self._begins_faults:
-            self.record_miss(number, "was skipped, because no new fault begins in a bisection", now)
+        if self._reason_to_skip:
+            self.record_miss(number, f"was skipped, because {self._reason_to_skip}", now)
             return
 
         fault = self._planned[number]

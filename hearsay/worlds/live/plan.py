@@ -13,7 +13,9 @@ from hearsay.analysis.checker_choice.requested_checkers import apply_guarantee, 
 from hearsay.analysis.inspector import inspector_class
 from hearsay.base.errors import BadInput, BadOption, EnvironmentFailure
 from hearsay.base.operating_system import require_linux
+from hearsay.base.units import Nanos
 from hearsay.checker.interface.base import Checker
+from hearsay.histories.op import FOREVER
 from hearsay.histories.text.formatting import format_count
 from hearsay.nemesis.errors import MalformedSchedule
 from hearsay.nemesis.kinds.catalogue import Catalogue
@@ -66,6 +68,8 @@ class LivePlan(Plan):
         catalogue: The faults that the system supports.
         images: The images of the system, once ``with_images`` has unpacked them.
         original: The machine of the deterministic run that this one replays.
+        cutoff: See ``DriverOptions``.  It does not reach a deterministic run, which must not depend
+            on the real time.
     """
 
     system: System
@@ -74,6 +78,7 @@ class LivePlan(Plan):
     catalogue: Catalogue
     images: dict[str, Image] = dataclasses.field(default_factory=dict)
     original: MachineRecord | None = None
+    cutoff: Nanos = FOREVER
 
 
 def live_options(seed: int, given: GivenOptions) -> RunOptions:

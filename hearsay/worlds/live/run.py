@@ -163,6 +163,7 @@ def _make_driver(plan: LivePlan, system: System, streams: RandomStreams) -> Driv
         grace_ms=system.clients.grace_ms,
         interleaves_transactions=system.clients.interleaves_transactions,
         serving_nodes_min=system.serving_nodes_min or 0,
+        cutoff=plan.cutoff,
     )
 
 

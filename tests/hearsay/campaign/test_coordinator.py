@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable, Iterator
 from dataclasses import dataclass, field
 from pathlib import Path
-from typing import assert_never
+from typing import Any, assert_never
 
 import pytest
 from msgspec import structs
@@ -26,7 +26,8 @@ from hearsay.campaign.records import (
     Record,
 )
 from hearsay.campaign.spec import read_spec
-from hearsay.campaign.summary.summary import planned_tasks, summarize
+from hearsay.campaign.summary import wording
+from hearsay.campaign.summary.summary import Summary, planned_tasks, summarize
 from hearsay.campaign.task import Task
 from hearsay.campaign.workers.jobs import (
     CampaignBudget,
@@ -215,8 +216,8 @@ def test_no_run_begins_that_would_not_end_in_time(file: Path) -> None:
         coordinator = Coordinator(directory, record, workers, Nobody())
         assert coordinator.run() is EndReason.BUDGET_SPENT
     live = [item for item in workers.did if isinstance(item, RunJob) and item.task.live]
-    assert live == [], "5 s and what a live run takes besides are more than 16 s"
-    assert len(numbers(workers.did)) == 8
+    assert len(live) == 1, "a live run takes more than 16 s, so only the required one is made"
+    assert len(numbers(workers.did)) == 9
 
 
 @pytest.mark.deep
@@ -263,6 +264,15 @@ def test_runs_are_expected_to_take_as_long_as_they_did(file: Path) -> None:
         coordinator = Coordinator(directory, record, workers, Nobody())
         assert coordinator.run() is EndReason.BUDGET_SPENT
     assert not [item for item in workers.did if isinstance(item, RunJob) and not item.task.live]
+
+
+@pytest.mark.parametrize(("budget_s", "left_out"), [(20, 1), (30, 0)])
+def test_a_simulated_run_of_a_given_length_is_expected_to_take_that_long(
+    file: Path, budget_s: int, left_out: int
+) -> None:
+    matrix = '[[matrix]]\nworld = "simulated"\nseeds = {fresh = 2}\n'
+    summary = summary_of(file, f"{matrix}{matrix}time = 25", budget_s=budget_s)
+    assert len(summary.left_out) == left_out
 
 
 def test_examining_failures_ends_when_the_time_is_up(
@@ -366,7 +376,7 @@ def test_time_spent_before_counts(file: Path) -> None:
         workers = PretendingWorkers()
         coordinator = Coordinator(directory, record, workers, Nobody())
         assert coordinator.run() is EndReason.BUDGET_SPENT
-    assert workers.did == []
+    assert sorted(numbers(workers.did)) == [0, 8], "only the required run of each world"
 
 
 def test_runs_that_no_record_speaks_of_are_swept_away(tmp_path: Path) -> None:
@@ -407,40 +417,65 @@ def test_only_the_first_of_the_fresh_seeds_must_fit_into_the_time(
     assert len(planned_tasks(coordinator.tasks, coordinator.results)) == runs
 
 
-@pytest.mark.cpu_allowance(2)
-@pytest.mark.parametrize(("overloads", "code"), [(1, 0), (9, 3)])
-def test_a_campaign_that_overloads_its_system_tries_a_lower_rate_however_late_it_is(
-    file: Path, overloads: int, code: int
-) -> None:
-    matrix = f'world = "live"\nsystem = "{STORE}"\nrandomize = true\nfaults = "none"'
-    text = f'canary = "none"\n[budget]\nseconds = 1\n[[matrix]]\n{matrix}\nseeds = {{fresh = 9}}'
-    file.write_text(text)
-    rates_hz: list[float] = []
+def live_matrix(options: str, system: Path = STORE) -> str:
+    return f'[[matrix]]\nworld = "live"\nsystem = "{system}"\nseeds = {{fresh = 2}}\n{options}\n'
 
-    class Overloading(PretendingWorkers):
+
+def summary_of(
+    file: Path, matrices: str, *, budget_s: int, verdict: str = "valid", **fields: Any
+) -> Summary:
+    """Return the summary of a campaign whose runs take no time, and all have this result."""
+
+    class Workers(PretendingWorkers):
         def imap_unordered(self, items: Iterable[Job]) -> Iterator[tuple[Job, Record]]:
             for item in items:
                 assert isinstance(item, RunJob)
-                rates_hz.append(item.task.options.rate_hz)
-                is_overloaded = len(rates_hz) <= overloads
-                result = task_result(item.task.number, TOLERATED if is_overloaded else "valid")
-                yield item, replace(result, is_overloaded=is_overloaded)
+                yield item, replace(task_result(item.task.number, verdict), **fields)
 
+    file.write_text(f'canary = "none"\n[budget]\nseconds = {budget_s}\n{matrices}')
     directory, record = opened(file)
     with directory:
-        coordinator = Coordinator(directory, record, Overloading(), Nobody())
+        coordinator = Coordinator(directory, record, Workers(), Nobody())
         ending = coordinator.run()
-    summary = summarize(
-        "small/1",
-        record,
-        coordinator.tasks,
-        coordinator.results,
-        [],
-        end_reason=ending,
-        ended="",
-        seconds=1,
-    )
+    tasks, results = coordinator.tasks, coordinator.results
+    return summarize("small/1", record, tasks, results, [], end_reason=ending, ended="", seconds=1)
 
-    first_hz, second_hz = rates_hz
-    assert second_hz <= first_hz / 4
-    assert summary.exit_code == code
+
+@pytest.mark.cpu_allowance(2)
+@pytest.mark.parametrize("randomize", ["true", "false"])
+def test_a_campaign_without_time_makes_one_run_and_lists_what_it_left_out(
+    file: Path, randomize: str
+) -> None:
+    matrices = "".join(
+        live_matrix(f"randomize = {randomize}\n{options}")
+        for options in ('faults = "none"', 'faults = "kill"\nrate = [40, 60]')
+    )
+    summary = summary_of(file, matrices, budget_s=1)
+    assert (summary.done, summary.exit_code, summary.ending) == (1, 0, EndReason.BUDGET_SPENT)
+    assert wording.left_out_lines(summary) == [
+        "Left out of matrix 1: live system.py faults=none",
+        "Left out of matrix 2: live system.py faults=kill rate=60.0",
+    ]
+
+    with_time = summary_of(file, matrices, budget_s=1000)
+    assert (with_time.done, with_time.ending, with_time.left_out) == (6, EndReason.COMPLETE, ())
+
+
+@pytest.mark.parametrize(("budget_s", "code"), [(1, 3), (1000, 0)])
+def test_a_campaign_is_not_valid_for_a_system_that_got_no_run(
+    file: Path, budget_s: int, code: int
+) -> None:
+    other = file.with_name("other.py")
+    other.write_text(STORE.read_text())
+    matrices = live_matrix('faults = "kill"') + live_matrix('faults = "kill"', other)
+    assert summary_of(file, matrices, budget_s=budget_s).exit_code == code
+
+
+@pytest.mark.cpu_allowance(2)
+def test_a_campaign_that_overloads_its_system_begins_no_further_run_after_its_time(
+    file: Path,
+) -> None:
+    matrix = live_matrix('randomize = true\nfaults = "none"')
+    summary = summary_of(file, matrix, budget_s=1, verdict=TOLERATED, is_overloaded=True)
+    assert (summary.done, summary.exit_code) == (1, 3)
+    assert "give it more time" in wording.headline(summary)

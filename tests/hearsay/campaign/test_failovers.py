@@ -20,21 +20,21 @@ CLASSES = ("Named", "NamedSmart", "Anonymous", "AnonymousSmart")
 WAYS = ("kill", "pause", "isolation", "one-way-cut", "transfer")
 AWKWARD = [*product(CLASSES, ("lease", "back-off", "manual", "shards")), ("Broker", "broker")]
 CAMPAIGN = """
-budget = {{ seconds = 45, groups = 0, reruns = 0, failures = 1 }}
+budget = {{ groups = 0, reruns = 0 }}
 
 [[matrix]]
 world = "live"
 system = "{system}"
 set = {{ manner = "{manner}" }}
 randomize = true
-seeds = "1..9"
+seeds = "1"
 """
 
 
-def campaign(folder: Path, system: str, manner: str) -> tuple[int, str]:
+def campaign(folder: Path, system: str, manner: str, *options: str) -> tuple[int, str]:
     text = CAMPAIGN.format(system=f"{SYSTEM}:{system}", manner=manner)
     (folder / "campaign.toml").write_text(text)
-    done = hearsay("campaign", "campaign.toml", "--jobs", "1", cwd=folder)
+    done = hearsay("campaign", "campaign.toml", "--jobs", "1", *options, cwd=folder)
     return done.returncode, done.stdout
 
 
@@ -57,3 +57,19 @@ def test_a_store_that_fails_over_slowly_or_declares_that_it_does_not_passes(
     code, output = campaign(tmp_path, system, manner)
     assert code == 0, output
     assert "The longest stall was" in output
+
+
+@pytest.mark.full
+def test_a_campaign_whose_time_ends_before_the_last_way_is_inconclusive(tmp_path: Path) -> None:
+    code, output = campaign(tmp_path, "Named", "lease", "--budget", "1s")
+    assert code == 3, output
+    assert "no run tested every way of losing the leader" in output
+    assert "the run was cut short" in output
+
+
+@pytest.mark.full
+def test_a_run_that_is_failing_when_the_time_is_up_goes_on_to_its_proof(tmp_path: Path) -> None:
+    # The first fault is the transfer, and the limit for stalls lies beyond the cutoff.
+    code, output = campaign(tmp_path, "Named", "stalls-after-transfer", "--budget", "1s")
+    assert code == 1, output
+    assert "The time is up" in output

@@ -292,6 +292,23 @@ def test_progress_is_a_line_a_minute_even_if_no_run_ends(
     assert capsys.readouterr().out.splitlines()[1:] == lines
 
 
+def test_the_console_says_once_why_a_campaign_goes_on_after_its_time(
+    capsys: pytest.CaptureFixture[str],
+) -> None:
+    coordinator = Mock(elapsed_s=0, tasks=(), results=CampaignResults())
+    coordinator.spec.budget.seconds = 10
+    screen = CampaignProgress(Terminal(), Path())
+    screen.attach(coordinator, None)
+    ticks = ((9, "shrink"), (11, ""), (12, "run"), (13, "run"), (14, "shrink"), (15, "shrink"))
+    for coordinator.elapsed_s, work in ticks:
+        coordinator.has_runs_under_way = work == "run"
+        coordinator.is_examining_failure = work == "shrink"
+        screen.on_tick()
+    _, runs, shrinking = " ".join(capsys.readouterr().out.split()).split("The time is up")
+    assert "already failing" in runs
+    assert "being shrunk" in shrinking
+
+
 def test_a_terminal_gets_one_line_with_a_bar_that_fills_with_time() -> None:
     coordinator = Mock(elapsed_s=90, tasks=(), results=CampaignResults())
     coordinator.spec.budget.seconds = 180

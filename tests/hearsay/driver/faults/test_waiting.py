@@ -412,7 +412,7 @@ def test_a_fault_that_could_show_no_reaction_does_not_shorten_the_next(
 def test_no_fault_begins_in_a_bisection() -> None:
     outbox = Outbox()
     scheduler = FaultScheduler([held(0)], some_options(), outbox)
-    scheduler.allow_new_faults(is_allowed=False)
+    scheduler.skip_new_faults("this is a bisection")
     scheduler.begin_due_step(Nanos(0))
     assert not any(isinstance(effect, Inject) for effect in outbox.take())
 
