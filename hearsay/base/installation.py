@@ -1,9 +1,13 @@
-"""Tell an incomplete installation, such as a missing system library, from a bug."""
+"""Name Hearsay's distribution, and tell an incomplete installation from a bug."""
 
 from __future__ import annotations
 
 import traceback
 from importlib.machinery import EXTENSION_SUFFIXES
+from typing import Final
+
+DISTRIBUTION: Final = "hearsay-harness"
+"""The name under which installers know Hearsay. On PyPI, ``hearsay`` is an unrelated program."""
 
 
 def installation_problem(error: BaseException) -> str | None:

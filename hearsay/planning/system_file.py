@@ -17,6 +17,7 @@ from importlib import metadata
 from pathlib import Path
 
 from hearsay.base.errors import BadInput, BadOption
+from hearsay.base.installation import DISTRIBUTION
 from hearsay.base.loading import files_of, load
 from hearsay.base.spelling import not_one_of
 from hearsay.nemesis.kinds.catalogue import Catalogue
@@ -271,7 +272,7 @@ def _load_bundled(name: str) -> System:
 def install_command(extra: str) -> str:
     """Return the command that adds the packages of one of Hearsay's extras to this environment."""
     marker = f'; extra == "{extra}"'
-    requirements = metadata.requires("hearsay") or ()
+    requirements = metadata.requires(DISTRIBUTION) or ()
     packages = [
         requirement.removesuffix(marker)
         for requirement in requirements

@@ -9,6 +9,7 @@ from typing import Final
 
 import msgspec
 
+from hearsay.base.installation import DISTRIBUTION
 from hearsay.base.loading import is_import_path
 from hearsay.base.wall_clock import utc_now
 from hearsay.options.options import RunOptions
@@ -16,7 +17,7 @@ from hearsay.options.workload_file import absolute_import_path
 from hearsay.store.project import repository_root
 from hearsay.store.record import RunRecord, Script
 
-_PACKAGES: Final = ("hearsay", "grpcio", "protobuf", "numpy", "msgspec")
+_PACKAGES: Final = (DISTRIBUTION, "grpcio", "protobuf", "numpy", "msgspec")
 _ROOT: Final = Path(__file__).parents[2]
 """The checkout of Hearsay, or the directory in which it is installed."""
 

@@ -108,9 +108,11 @@ asyncio.run(main())
 def suite(pytester: pytest.Pytester, monkeypatch: pytest.MonkeyPatch) -> pytest.Pytester:
     """Make a directory in which Hearsay looks installed: its packages and its plugin are found."""
     installed = pytester.mkdir("installed")
-    information = installed / "hearsay-0.dist-info"
+    information = installed / "hearsay_harness-0.dist-info"
     information.mkdir()
-    (information / "METADATA").write_text("Metadata-Version: 2.1\nName: hearsay\nVersion: 0\n")
+    (information / "METADATA").write_text(
+        "Metadata-Version: 2.1\nName: hearsay-harness\nVersion: 0\n"
+    )
     (information / "entry_points.txt").write_text("[pytest11]\nhearsay = hearsay.pytest_plugin\n")
     path = os.pathsep.join((str(ROOT), str(installed)))
     monkeypatch.setenv("PYTHONPATH", path)

@@ -13,6 +13,7 @@ from msgspec import Struct
 from hearsay.base.errors import BadInput
 from hearsay.base.exit_codes import ExitCode, worst
 from hearsay.base.files import confined, read_json
+from hearsay.base.installation import DISTRIBUTION
 from hearsay.campaign.code_changes.line_tracker import LinesSummary, summarize_lines
 from hearsay.campaign.failures.earlier_failures import Recurrence, RetriedFailure
 from hearsay.campaign.failures.groups import Group, pending_shrinks
@@ -245,7 +246,7 @@ def summarize(
         file=record.file,
         commit=record.subject.commit,
         versions=record.subject.versions,
-        hearsay=metadata.version("hearsay") + (f" ({record.commit})" if record.commit else ""),
+        hearsay=metadata.version(DISTRIBUTION) + (f" ({record.commit})" if record.commit else ""),
         started=record.started,
         ended=ended,
         seconds=round(seconds, 1),

@@ -12,6 +12,8 @@ from collections.abc import Iterator, Mapping
 from pathlib import Path
 from typing import Any, Final
 
+from hearsay.base.installation import DISTRIBUTION
+
 GROUPS: Final = ("dev", "test")
 
 
@@ -23,10 +25,10 @@ def dependencies_of(pyproject: Mapping[str, Any]) -> Iterator[str]:
     for name in GROUPS:
         pending += [*project.get("optional-dependencies", {}).get(name, ()), *groups.pop(name, ())]
 
-    # Leave out Hearsay, the project itself, and what uv takes from other sources: under these
-    # names, PyPI may have a stranger's packages.
+    # Leave out Hearsay (also if it is listed by the name of its import), the project itself, and
+    # what uv takes from other sources: under these names, PyPI may have a stranger's packages.
     sources = pyproject.get("tool", {}).get("uv", {}).get("sources", ())
-    private = set(map(_package_name, ("hearsay", project.get("name", ""), *sources)))
+    private = set(map(_package_name, (DISTRIBUTION, "hearsay", project.get("name", ""), *sources)))
 
     while pending:
         if isinstance(entry := pending.pop(0), dict):

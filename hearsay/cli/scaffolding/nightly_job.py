@@ -18,6 +18,7 @@ from typing import Final
 
 from hearsay.base.errors import BadInput, BadOption
 from hearsay.base.exit_codes import ExitCode
+from hearsay.base.installation import DISTRIBUTION
 from hearsay.cli.output.printing import print_text
 from hearsay.cli.scaffolding.starters import DEFAULT_STARTER, install_commands, starter_files
 from hearsay.cli.scaffolding.system_discovery import NamedSystem, find_system
@@ -96,7 +97,7 @@ def _write_workflow(
     target: NamedSystem, root: Path, noxfile: Path, label: str, *, deterministic: bool
 ) -> list[str]:
     """Write the workflow, and the wheel if it needs one; return lines on how it gets Hearsay."""
-    installed = metadata.distribution("hearsay")
+    installed = metadata.distribution(DISTRIBUTION)
     subdir = target.folder.relative_to(root)
     url = install_url(installed)
     wheel = f".github/{wheel_name(installed)}"
@@ -115,13 +116,13 @@ def _write_workflow(
         "workflow",
         name=json.dumps(workflow.stem),
         python=f"{sys.version_info.major}.{sys.version_info.minor}",
-        requirement=shlex.quote(f"hearsay{extra} @ {url}" if url else f"./{wheel}{extra}"),
+        requirement=shlex.quote(f"{DISTRIBUTION}{extra} @ {url}" if url else f"./{wheel}{extra}"),
         requirements=shlex.join(requirements_files),
         pyproject=_render("pyproject", files=existing_pyprojects).decode()
         if existing_pyprojects
         else "",
         nox=nox,
-        kernel=_render("kernel").decode() if deterministic else "",
+        kernel=_render("kernel", distribution=DISTRIBUTION).decode() if deterministic else "",
         folder=shlex.quote(str(subdir)),
         runs=shlex.quote(str(subdir / "runs")),
         store=glob.escape(str(subdir / "runs")),
@@ -133,7 +134,10 @@ def _write_workflow(
         return [f"The workflow installs Hearsay from {url}, which the runner must reach.", ""]
     if _file_contains(workflow, wheel):
         _write_if_absent(root / wheel, pack_wheel(installed))
-        return ["The workflow installs Hearsay from that wheel, because it is not on PyPI.", ""]
+        return [
+            "The workflow installs Hearsay from that wheel, a copy of the one that you use.",
+            "",
+        ]
     return []
 
 

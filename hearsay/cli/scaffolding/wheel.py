@@ -1,7 +1,4 @@
-"""Find out how another machine can install the Hearsay that is installed here.
-
-Hearsay is not on PyPI, where its bare name could fetch a stranger's package.
-"""
+"""Find out how another machine can install the Hearsay that is installed here."""
 
 from __future__ import annotations
 
@@ -18,9 +15,11 @@ from urllib.parse import urlencode, urlsplit
 from zipfile import ZIP_DEFLATED, ZipFile, ZipInfo
 
 import hearsay
+from hearsay.base.installation import DISTRIBUTION
 from hearsay.cli import manual
 
 _PACKAGE: Final = Path(hearsay.__file__).parent
+_FILE_STEM: Final = DISTRIBUTION.replace("-", "_")  # In file names, a dash ends the name.
 _LOCAL_HOSTS: Final = (None, "localhost", "127.0.0.1", "::1")
 _GENERATED: Final = ("__pycache__", "node_modules")
 _WHEEL: Final = "Wheel-Version: 1.0\nGenerator: hearsay\nRoot-Is-Purelib: true\nTag: py3-none-any\n"
@@ -51,7 +50,7 @@ def install_url(installed: Distribution) -> str | None:
 
 
 def wheel_name(installed: Distribution) -> str:
-    return f"hearsay-{installed.version}-py3-none-any.whl"
+    return f"{_FILE_STEM}-{installed.version}-py3-none-any.whl"
 
 
 def pack_wheel(installed: Distribution, package: Path = _PACKAGE) -> bytes:
@@ -59,7 +58,7 @@ def pack_wheel(installed: Distribution, package: Path = _PACKAGE) -> bytes:
 
     An editable installation lists no files, so this walks through the folder.
     """
-    info = f"hearsay-{installed.version}.dist-info"
+    info = f"{_FILE_STEM}-{installed.version}.dist-info"
     texts = {
         "METADATA": installed.read_text("METADATA") or installed.read_text("PKG-INFO"),
         "WHEEL": _WHEEL,

@@ -6,14 +6,17 @@
 from __future__ import annotations
 
 import ast
+import os
 import runpy
 import shlex
 import signal
 import subprocess
+import sys
 import tomllib
 from collections.abc import Callable
 from pathlib import Path
 from unittest.mock import Mock
+from zipfile import ZipFile
 
 import pytest
 import yaml
@@ -46,11 +49,15 @@ def contents() -> dict[Path, bytes]:
     return {path: path.read_bytes() for path in Path().rglob("*") if path.is_file()}
 
 
-def argv_of(workflow: str | Path, command: str) -> list[str]:
-    """Return the words of the workflow's script that begins with ``command``."""
+def script_of(workflow: str | Path, command: str) -> str:
+    """Return the workflow's script that begins with ``command``."""
     steps = yaml.safe_load(Path(workflow).read_text())["jobs"]["nightly"]["steps"]
     (script,) = (step["run"] for step in steps if step.get("run", "").startswith(command))
-    return shlex.split(script)
+    return str(script)
+
+
+def argv_of(workflow: str | Path, command: str) -> list[str]:
+    return shlex.split(script_of(workflow, command))
 
 
 def system_of(workflow: str | Path = WORKFLOW) -> str:
@@ -160,9 +167,8 @@ def test_a_bundled_system_gets_its_driver_from_the_address_of_hearsay(
     monkeypatch.setattr(nightly_job, "install_url", lambda _: "git+https://example.org/h@1")
     write_nightly("postgres_failover")
     assert system_of() == "postgres_failover"
-    assert (
-        argv_of(WORKFLOW, "python -m pip")[-1] == "hearsay[postgres] @ git+https://example.org/h@1"
-    )
+    requirement = argv_of(WORKFLOW, "python -m pip")[-1]
+    assert requirement == "hearsay-harness[postgres] @ git+https://example.org/h@1"
     assert not list(Path().rglob("*.whl"))
 
 
@@ -191,7 +197,7 @@ def test_nothing_is_written_without_one_system(given: str | None, message: str) 
 
 def test_the_job_installs_what_a_pyproject_needs_from_pypi() -> None:
     text = """
-    project = {name = "db", dependencies = ["redis>=6", "Our_Driver"]}
+    project = {name = "db", dependencies = ["redis>=6", "Our_Driver", "hearsay_harness"]}
     dependency-groups.dev = ["Hearsay[dask]>=0.2", "db[fast]", {include-group = "drivers"}]
     dependency-groups.drivers = ["pika"]
     dependency-groups.docs = ["mkdocs"]
@@ -199,9 +205,34 @@ def test_the_job_installs_what_a_pyproject_needs_from_pypi() -> None:
     """
     put("my db/pyproject.toml", text)
     write_nightly("my db/a.py")
-    assert "my db/pyproject.toml" in argv_of(WORKFLOW, "for file")
+    assert "my db/pyproject.toml" in argv_of(WORKFLOW, "echo")
     assert list(dependencies_of(tomllib.loads(text))) == ["redis>=6", "pika"]
     assert list(dependencies_of({})) == []
+
+
+@pytest.mark.deep
+@pytest.mark.parametrize(("name", "code"), [("hearsay", 1), ("hearsay-harness", 0), ("driver", 0)])
+def test_the_job_installs_any_requirement_but_the_unrelated_package(name: str, code: int) -> None:
+    for offered in ("hearsay", "driver"):
+        with ZipFile(f"{offered}-9-py3-none-any.whl", "w") as wheel:
+            info = f"{offered}-9.dist-info"
+            wheel.writestr(
+                f"{info}/METADATA", f"Metadata-Version: 2.1\nName: {offered}\nVersion: 9"
+            )
+            wheel.writestr(f"{info}/WHEEL", "Wheel-Version: 1.0")
+    put("requirements.txt", "-r more.txt")
+    put("more.txt", f"{name}>=0.2")
+    write_nightly(None)
+    variables = {
+        "PATH": f"{Path(sys.executable).parent}{os.pathsep}{os.defpath}",
+        "RUNNER_TEMP": ".",
+        "PIP_DRY_RUN": "1",
+        "PIP_NO_INDEX": "1",
+        "PIP_FIND_LINKS": ".",
+    }
+    command = ("sh", "-ec", script_of(WORKFLOW, "echo"))
+    done = subprocess.run(command, env=variables, capture_output=True, text=True, check=False)
+    assert done.returncode == code, done
 
 
 @pytest.mark.parametrize("pattern", ["*.whl", ".github/", "*.toml"])

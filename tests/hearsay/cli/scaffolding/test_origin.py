@@ -47,11 +47,13 @@ def test_a_wheel_has_what_links_lead_to_and_no_caches(tmp_path: Path) -> None:
         (tmp_path / name).parent.mkdir(parents=True, exist_ok=True)
         (tmp_path / name).touch()
     (tmp_path / "hearsay/checker").symlink_to("../checker")
-    (tmp_path / "METADATA").write_text("Name: hearsay\nVersion: 1\n")
+    (tmp_path / "METADATA").write_text("Name: hearsay-harness\nVersion: 1\n")
     with ZipFile(io.BytesIO(pack_wheel(Distribution.at(tmp_path), tmp_path / "hearsay"))) as wheel:
-        listed = wheel.read("hearsay-1.dist-info/RECORD").decode().splitlines()
+        listed = wheel.read("hearsay_harness-1.dist-info/RECORD").decode().splitlines()
         names = wheel.namelist()
     assert names == [line.partition(",")[0] for line in listed]
     assert "hearsay/manual/docs/ci.md" in names
-    code = [name for name in names if not name.startswith(("hearsay-1.", "hearsay/manual/"))]
+    code = [
+        name for name in names if not name.startswith(("hearsay_harness-1.", "hearsay/manual/"))
+    ]
     assert code == ["hearsay/checker/a.py"]
