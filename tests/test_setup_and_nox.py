@@ -19,6 +19,8 @@ WHO_INSTALLS = pytest.mark.parametrize(
     ("user", "ci", "installer"),
     [(0, "", "apt-get"), (0, "true", "apt-get"), (1000, "true", "sudo apt-get"), (1000, "", None)],
 )
+LOCKED_ABI = "315"
+OTHER_ABIS = pytest.mark.parametrize("abi", ["311", "315t", "316"])
 
 
 def load_noxfile() -> dict[str, Any]:
@@ -31,12 +33,18 @@ def load_noxfile() -> dict[str, Any]:
 def programs(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
     """Return a folder that comes first on the PATH."""
     monkeypatch.setenv("PATH", f"{tmp_path}{os.pathsep}{os.defpath}")
+    monkeypatch.delenv("PYTHON", raising=False)
     return tmp_path
 
 
 def fake(program: Path, script: str) -> None:
     program.write_text(f"#!/bin/sh\n{script}\n")
     program.chmod(0o755)
+
+
+def reports_abi(abi: str) -> str:
+    """Return the part of a fake Python's script that tells ``./setup`` which build it is."""
+    return f'case "$*" in *SOABI*) echo cpython-{abi}-x86_64-linux-gnu; exit;; esac'
 
 
 @WHO_INSTALLS
@@ -64,7 +72,7 @@ def test_setup_installs_or_names_the_missing_module_venv(
     user: int, ci: str, installer: str | None, programs: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     fake(programs / "id", f"echo {user}")
-    fake(programs / "python3", 'case "$*" in *version_info*) exit 0;; esac; exit 1')
+    fake(programs / "python3", f"{reports_abi(LOCKED_ABI)}; exit 1")
     for name in ("sudo", "apt-get"):
         fake(programs / name, f'echo {name} "$@"')
     monkeypatch.setenv("CI", ci)
@@ -81,29 +89,45 @@ def run_setup(folder: Path) -> subprocess.CompletedProcess[str]:
     return subprocess.run([setup], capture_output=True, text=True, check=False)
 
 
-OLD_PYTHON = 'case "$*" in *version_info*) exit 1;; esac'
-
-
-def test_setup_takes_an_installed_python_before_it_fetches_one(programs: Path) -> None:
-    fake(programs / "python3", OLD_PYTHON)
-    fake(programs / "python3.15", 'echo "$@"')
+@OTHER_ABIS
+def test_setup_takes_an_installed_python_before_it_fetches_one(
+    abi: str, programs: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setenv("PYTHON", "named")
+    for name in ("named", "python3"):
+        fake(programs / name, reports_abi(abi))
+    fake(programs / "python3.15", f'{reports_abi(LOCKED_ABI)}; echo "$@"')
     done = run_setup(programs)
     assert "-m venv .venv\n" in done.stdout
+    assert "so 'python3.15' takes its place" in done.stderr
     assert "conda-forge" not in done.stderr
+
+
+def test_setup_fetches_with_the_next_python_if_one_cannot_install_the_fetcher(
+    programs: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setenv("PYTHON", "threaded")
+    for name, abi, in_venv in (("threaded", "315t", "false"), ("python3", "311", "echo")):
+        # Like Python's own module venv, this does not replace a link that exists.
+        venv = f'mkdir -p "$3/bin" && ln -s /bin/{in_venv} "$3/bin/python"'
+        fake(programs / name, f'{reports_abi(abi)}; if [ "$2" = venv ]; then {venv}; fi')
+    fake(programs / "python3.15", reports_abi("315t"))
+    assert "conda_forge.py .venv/python" in run_setup(programs).stdout
 
 
 def test_setup_says_what_to_do_if_it_cannot_fetch_a_python(programs: Path) -> None:
     for name in ("python3", "python3.15"):
-        fake(programs / name, OLD_PYTHON)
+        fake(programs / name, reports_abi("311"))
     done = run_setup(programs)
     assert done.returncode == 4
     assert "could not fetch Python 3.15; check the network or install it" in done.stderr
 
 
-def test_setup_refuses_an_environment_of_an_old_python(programs: Path) -> None:
+@OTHER_ABIS
+def test_setup_refuses_an_environment_of_another_python(abi: str, programs: Path) -> None:
     (scripts := programs / ".venv" / "bin").mkdir(parents=True)
     for name in ("python", "pip"):
-        fake(scripts / name, OLD_PYTHON)
+        fake(scripts / name, reports_abi(abi))
     done = run_setup(programs)
     assert done.returncode == 2
     assert "remove that folder" in done.stderr
