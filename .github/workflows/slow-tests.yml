@@ -21,13 +21,15 @@ jobs:
     steps:
       - run: apt-get update -q && apt-get install -q -y bzip2 ca-certificates curl git procps python3-venv
       - run: sysctl --ignore kernel.apparmor_restrict_unprivileged_userns=0
-      - uses: actions/checkout@v5
+      - uses: actions/checkout@3d3c42e5aac5ba805825da76410c181273ba90b1 # v7.0.1
+        with:
+          persist-credentials: false
       - run: git config --global --add safe.directory "$PWD"
-      - uses: mamba-org/setup-micromamba@v2
+      - uses: mamba-org/setup-micromamba@f457c30a868e4760d3a6fcea5f25dc655b8edf39 # v3.2.1
         with:
           micromamba-binary-path: /usr/local/bin/micromamba
           init-shell: none
-      - uses: actions/setup-node@v6
+      - uses: actions/setup-node@8fccf151e3ba8038c300f83b40c8fd1e94f9c5ce # v7.2.0
         with:
           node-version: "26"
       - run: ./setup
@@ -44,19 +46,25 @@ jobs:
       matrix:
         session: [soak, stress -- examples, stress -- thresholds, stress -- properties]
     steps:
-      - uses: actions/checkout@v5
-      - uses: actions/setup-python@v6
+      - uses: actions/checkout@3d3c42e5aac5ba805825da76410c181273ba90b1 # v7.0.1
+        with:
+          persist-credentials: false
+      - uses: actions/setup-python@6d4fd22b20465ccc0f7354476588e8df7c9ca0e0 # v7.1.0
         with:
           python-version: "3.15"
       - run: ./setup
-      - run: .venv/bin/nox -s ${{ matrix.session }}
+      - env:
+          SESSION: ${{ matrix.session }}
+        run: echo "$SESSION" | xargs .venv/bin/nox -s
 
   schedules:
     runs-on: ubuntu-latest
     timeout-minutes: 30
     steps:
-      - uses: actions/checkout@v5
-      - uses: actions/setup-python@v6
+      - uses: actions/checkout@3d3c42e5aac5ba805825da76410c181273ba90b1 # v7.0.1
+        with:
+          persist-credentials: false
+      - uses: actions/setup-python@6d4fd22b20465ccc0f7354476588e8df7c9ca0e0 # v7.1.0
         with:
           python-version: "3.15"
       - run: ./setup
@@ -66,8 +74,10 @@ jobs:
     runs-on: ubuntu-latest
     timeout-minutes: 45
     steps:
-      - uses: actions/checkout@v5
-      - uses: actions/setup-python@v6
+      - uses: actions/checkout@3d3c42e5aac5ba805825da76410c181273ba90b1 # v7.0.1
+        with:
+          persist-credentials: false
+      - uses: actions/setup-python@6d4fd22b20465ccc0f7354476588e8df7c9ca0e0 # v7.1.0
         with:
           python-version: "3.15"
       - run: sudo sysctl kernel.apparmor_restrict_unprivileged_userns=0
@@ -104,15 +114,19 @@ jobs:
       - run: apt-get update -q && apt-get install -q -y bzip2 ca-certificates curl git procps python3-venv
       # The kernel is Ubuntu's, which otherwise denies namespaces to the users that run databases.
       - run: sysctl --ignore kernel.apparmor_restrict_unprivileged_userns=0
-      - uses: actions/checkout@v4
-      - uses: mamba-org/setup-micromamba@v2
+      - uses: actions/checkout@3d3c42e5aac5ba805825da76410c181273ba90b1 # v7.0.1
+        with:
+          persist-credentials: false
+      - uses: mamba-org/setup-micromamba@f457c30a868e4760d3a6fcea5f25dc655b8edf39 # v3.2.1
         with:
           micromamba-binary-path: /usr/local/bin/micromamba
           init-shell: none
       - run: ./setup
-      - run: .venv/bin/nox -s databases -- ${{ matrix.systems }}
+      - env:
+          SYSTEMS: ${{ matrix.systems }}
+        run: echo "$SYSTEMS" | xargs .venv/bin/nox -s databases --
       - if: failure()
-        uses: actions/upload-artifact@v4
+        uses: actions/upload-artifact@cf430e030ddbb5b0abf93d22962f4752f3646cd9 # v7.0.2
         with:
           name: trials of ${{ matrix.systems }}
           path: /tmp/hearsay-trials-* # STORES in tests/databases/trial.py
