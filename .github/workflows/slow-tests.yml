@@ -87,10 +87,10 @@ jobs:
   databases:
     runs-on: ubuntu-latest
     timeout-minutes: 90
-    # The track record names the versions of Debian 12. Only in a privileged container may nodes
-    # have hosts of their own.
+    # The track record names the versions of Debian 12, but only Debian 13 has hashicorp/raft 1.5.0.
+    # Only in a privileged container may nodes have hosts of their own.
     container:
-      image: debian:12
+      image: debian:${{ matrix.systems == 'hashicorp_raft' && 13 || 12 }}
       options: --privileged --init
     strategy:
       fail-fast: false
