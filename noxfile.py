@@ -261,7 +261,7 @@ def portable(session: nox.Session) -> None:
     """Build and check the archives; use the wheel without root, under the newest Python at hand.
 
     That includes the Containerfile and four nights of the workflow of ``hearsay init --ci``.
-    Python comes from micromamba or uv, if one of them is there, and actionlint from micromamba.
+    Python comes from micromamba or uv, if one of them is there.
     """
     _pip_install(session, "release")
     can_fetch = any(map(shutil.which, ("micromamba", "uv")))
@@ -302,7 +302,7 @@ def _apt_install(session: nox.Session, *packages: str) -> None:
 
 @nox.session
 def lint(session: nox.Session) -> None:
-    """Run ruff, import-linter and mypy --strict; check for stale protos and stray files in git."""
+    """Run ruff, import-linter and mypy --strict; check protos, workflows and the files in git."""
     _pip_install(session, "lint")
     session.run(PYTHON, "-m", "ruff", "format", "--check", ".")
     session.run(PYTHON, "-m", "ruff", "check", ".")
@@ -311,6 +311,7 @@ def lint(session: nox.Session) -> None:
     session.run(PYTHON, "-m", "mypy", "--num-workers", workers, *TYPED, "tests", "noxfile.py")
     session.run(PYTHON, "-m", "hearsay.protos.generate", "--check")
     session.run(PYTHON, "-m", "tests.tidy.committed")
+    session.run(PYTHON, "-m", "tests.tidy.workflows")
 
 
 @nox.session

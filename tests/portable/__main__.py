@@ -51,7 +51,6 @@ def main() -> None:
             user.run(hearsay, *shlex.split(command), code=code)
         walk_through(Project(user, hearsay, wheels))
         _try_containerfile(user, hearsay.with_name("python"), folder / "source", wheels)
-        _lint_workflows(folder, user.folder / "project", ROOT)
 
 
 def _install(user: UnprivilegedUser, wheel: Path, folder: Path) -> tuple[Path, Path]:
@@ -122,21 +121,6 @@ def _try_containerfile(user: UnprivilegedUser, python: Path, source: Path, wheel
     user.run(
         "sh", "-exc", "\n".join(script), PATH=path, PIP_NO_INDEX="1", PIP_FIND_LINKS=str(wheels)
     )
-
-
-def _lint_workflows(folder: Path, *repositories: Path) -> None:
-    """Check workflows with actionlint, and their scripts with shellcheck; both from conda-forge."""
-    if not shutil.which("micromamba"):
-        if "--strict-skips" in sys.argv:
-            sys.exit("micromamba is missing, so actionlint cannot check the workflows; install it")
-        print("micromamba is missing: not checking the workflows with actionlint", flush=True)
-        return
-    tools = folder / "actionlint"
-    run(*CONDA_CREATE, "-p", tools, "actionlint", "shellcheck")
-    workflows = (
-        path for repository in repositories for path in repository.glob(".github/workflows/*.yml")
-    )
-    run(tools / "bin/actionlint", "-shellcheck", tools / "bin/shellcheck", *workflows)
 
 
 if __name__ == "__main__":

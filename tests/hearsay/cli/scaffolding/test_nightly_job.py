@@ -7,6 +7,7 @@ from __future__ import annotations
 
 import ast
 import os
+import re
 import runpy
 import shlex
 import signal
@@ -101,6 +102,16 @@ def test_our_own_workflow_is_the_one_that_users_get_except_for_its_installation(
     )
     steps[2:restore] = [{"run": "./setup"}]
     assert yaml.safe_load((ROOT / ".github/workflows/nightly.yml").read_text()) == expected
+
+
+def test_all_workflows_use_the_same_version_of_each_action() -> None:
+    write_nightly(None, deterministic=True)
+    paths = (Path(WORKFLOW), *ROOT.glob(".github/workflows/*"))
+    text = "".join(path.read_text() for path in paths)
+    pins = set(re.findall(r"uses: ([\w-]+/[\w-]+)\S*@(.*)", text))
+    actions = [action for action, _ in pins]
+    assert actions.count("actions/cache") == 1
+    assert len(actions) == len(set(actions)), sorted(pins)
 
 
 def test_a_deterministic_job_builds_and_caches_the_kernel_before_its_campaign() -> None:
