@@ -4,15 +4,18 @@ from __future__ import annotations
 
 import json
 import os
+import re
 import shutil
 import subprocess
 import sys
 import tomllib
 from collections.abc import Callable
+from importlib.metadata import Distribution
 from pathlib import Path
 from zipfile import ZipFile
 
 import pytest
+from markdown_it import MarkdownIt
 
 from hearsay.cli.manual import find_page, pages
 from tests.skips import require_program
@@ -54,7 +57,7 @@ def test_a_checkout_without_links_cannot_be_installed_as_editable(tmp_path: Path
     for link in links:  # This is what git makes of links where it cannot create them.
         (tmp_path / "hearsay" / link.name).write_text(str(link.readlink()))
         (tmp_path / link.name).mkdir()
-    for name in ("pyproject.toml", "setup.py", "README.md", "LICENSE", "hearsay/__init__.py"):
+    for name in ("pyproject.toml", "setup.py", "LICENSE", "hearsay/__init__.py"):
         shutil.copy(ROOT / name, tmp_path / name)
     build = "from setuptools import build_meta; build_meta.build_editable('.')"
     done = subprocess.run(
@@ -146,6 +149,24 @@ def test_the_wheel_carries_the_pages_and_what_they_name(site: Path, run: Run) ->
     assert {path.relative_to(ROOT) for path in (*pages().values(), *named)} <= carried
     assert not [path for path in carried if "hooks" in path.parts or path.suffix in (".gz", ".png")]
     assert str(manual) in run("-c", COMMAND, "docs").stdout
+
+
+def _broken_on_pypi(markdown: str) -> list[str]:
+    """Return the relative addresses in ``markdown``, and the diagrams that only GitHub draws."""
+    html = MarkdownIt().render(markdown)
+    return re.findall(r'(?:href|src)="(?!https://)[^"]*"|language-mermaid', html)
+
+
+@pytest.mark.deep
+def test_the_description_of_the_wheel_needs_no_repository(site: Path) -> None:
+    (installed,) = Distribution.discover(path=[str(site)])
+    description = installed.metadata["Description"]
+    assert _broken_on_pypi(description) == []
+    assert len(_broken_on_pypi("[a](docs/a.md) ![b](b.svg)\n```mermaid\n```")) == 3
+
+    named = re.findall(r"^hearsay docs (\w+)", description, re.MULTILINE)
+    assert named
+    assert set(named) <= pages().keys()
 
 
 @pytest.mark.deep
