@@ -10,7 +10,7 @@ from pathlib import Path
 from typing import Final
 from zipfile import ZipFile
 
-from tests.hearsay.test_installed import GENERATED
+from tests.hearsay.test_installed import GENERATED, build_wheel
 from tests.processes import ROOT
 
 LITTER: Final = (
@@ -49,4 +49,12 @@ def build_archives(folder: Path) -> Path:
     }
     pages = {f"hearsay/manual/{page.relative_to(source)}" for page in source.glob("docs/**/*.md")}
     assert (modules | pages) - set(installed) == set()
+    assert _checksums(wheel) == _checksums(build_wheel(folder / "without-sdist"))
     return wheel
+
+
+def _checksums(wheel: Path) -> dict[str, int]:
+    """Return the checksum of each file, except for ``RECORD``, which only lists the others."""
+    with ZipFile(wheel) as packed:
+        files = packed.infolist()
+    return {file.filename: file.CRC for file in files if not file.filename.endswith("/RECORD")}
