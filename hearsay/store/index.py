@@ -181,7 +181,7 @@ class RunIndex:
             f" order by {first}started desc, name desc limit ? offset ?",
             (*values, limit, offset),
         )
-        return [_from_row(row) for row in rows]
+        return [run for run in map(_from_row, rows) if _is_run_name(run.name)]
 
     def count(self, run_filter: RunFilter = ALL_RUNS) -> int:
         condition, values = _where_clause(run_filter)
@@ -441,6 +441,15 @@ def _from_row(row: Iterable[object]) -> RunSummary:
         values[column] = tuple(filter(None, str(values[column]).split("\n")))
     values["simulated"] = bool(values["simulated"])
     return RunSummary(**values)  # type: ignore[arg-type]  # We stored these types ourselves.
+
+
+def _is_run_name(name: str) -> bool:
+    """Return whether ``name`` has the form FOLDER/RUN, and so cannot lead out of the store.
+
+    The index may have come with a downloaded store, and pruning deletes the runs that it names.
+    """
+    parts = name.split("/")
+    return len(parts) == 2 and {"", ".", ".."}.isdisjoint(parts)
 
 
 class _Condition(NamedTuple):

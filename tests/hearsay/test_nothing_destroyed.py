@@ -4,7 +4,9 @@ from __future__ import annotations
 
 import os
 import random
+import sqlite3
 from collections.abc import Iterator
+from contextlib import closing
 from pathlib import Path
 
 import pytest
@@ -23,6 +25,7 @@ from hearsay.system_under_test.programs.hosts.isolation import call_in_namespace
 from hearsay.system_under_test.programs.processes import linux
 from tests.checker.verdicts.verdicts import valid
 from tests.commands import hearsay_here
+from tests.hearsay.store.searching import search_runs
 from tests.hearsay.store.test_index import INVALID, stored
 from tests.skips import require_hosts
 
@@ -74,6 +77,20 @@ def test_pruning_and_sweeping_follow_no_link(store: Path, outside: Path) -> None
     delete_orphan_runs(store, "nightly/1", CampaignResults())
     assert (store / "register" / "linked").exists()
     assert (store / FILE_NAME).is_symlink()
+
+
+@pytest.mark.parametrize("is_absolute", [False, True])
+def test_a_downloaded_index_leads_to_no_run_outside_the_store(
+    store: Path, outside: Path, is_absolute: bool
+) -> None:
+    stored(store, RunOptions(seed=3), valid())
+    search_runs(store)
+    foreign = RunStore(outside).find("latest").path
+    name = str(foreign) if is_absolute else os.path.relpath(foreign, store)
+    with closing(sqlite3.connect(store / FILE_NAME)) as index, index:
+        index.execute("update run set name = ?", (name,))
+    delete_orphan_runs(store, "nightly/1", CampaignResults())
+    assert prune(store, RunFilter(), keep=0) == []
 
 
 @pytest.mark.parametrize("link", ["nodes/elsewhere", "nodes/n0/data", "nodes/n0/deep/data"])
