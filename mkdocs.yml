@@ -73,6 +73,7 @@ nav:
       - system-file.md
       - verdicts.md
       - reference.md
+      - stability.md
       - glossary.md
       - linearizability.md
       - transactions.md
