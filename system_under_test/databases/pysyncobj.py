@@ -4,7 +4,7 @@
 
 Every call goes through the log, reads included, so the store should be linearizable.  The library
 never syncs its files, so it cannot survive a power loss.  To see a deposed leader acknowledge
-writes that were never committed, use --set compaction=10 --faults partition --timeout 5000.
+writes that were never committed, use --set compaction=10 --faults partition --timeout 5s.
 
 This file is also the server: each node runs it as a script.
 """
