@@ -59,10 +59,9 @@ _PAGE = """\
 <!-- Made from the catalogue: pytest --rewrite tests/zoo -->
 
 The zoo has {all} *mutants*: nodes of [the built-in cluster](cluster.md), each with a deliberate
-bug. They show that Hearsay would notice such bugs. Many were seen in real systems, in papers, or in
-an earlier implementation of the protocol; their docstrings in
-`tests/zoo/mutants/` say where. The correct node contains no code for them: a mutant overrides one
-of [the protocol](protocol.md)'s rules, replaces the storage or another part of
+bug. They show that Hearsay would notice such bugs. Many were seen in real systems or in papers;
+their docstrings in `tests/zoo/mutants/` say where. The correct node contains no code for them: a
+mutant overrides one of [the protocol](protocol.md)'s rules, replaces the storage or another part of
 the runtime by a subclass, or patches the source of a method while it runs.
 
 ## The bugs of `--bug`
@@ -90,7 +89,7 @@ Each bug lists what it *needs*, such as delayed messages or frequent snapshots, 
 adapts three out of four runs to these needs. If a minute of those misses the bug, it tries
 [the faults in pairs](exploration.md#faults-in-order) for another. A failing run counts only if the
 same run passes with correct nodes. `--live` makes live runs instead, for the bugs that they can
-show.
+show. The random runs of this table were made between 28 November 2026 and 4 January 2027.
 
 The other bugs are in the codec, the files, the client and the gateway. Random simulated runs find
 them all.
