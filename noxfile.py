@@ -249,11 +249,15 @@ def databases(session: nox.Session) -> None:
     Arguments are names of systems or of findings: only these are tested.  Each server is
     installed when it is first needed.
     """
-    extras = nox.project.load_toml("pyproject.toml")["project"]["optional-dependencies"]
-    databases = sorted({system.partition("_")[0] for system in SYSTEMS} & extras.keys())
-    _pip_install(session, "test", *(driver for name in databases for driver in extras[name]))
+    _pip_install(session, "test", *_database_drivers())
     _apt_install(session, *TEST_PACKAGES)
     session.run(PYTHON, "-m", "tests.databases.run", *session.posargs)
+
+
+def _database_drivers() -> list[str]:
+    extras = nox.project.load_toml("pyproject.toml")["project"]["optional-dependencies"]
+    databases = sorted({system.partition("_")[0] for system in SYSTEMS} & extras.keys())
+    return [driver for name in databases for driver in extras[name]]
 
 
 @nox.session
@@ -335,7 +339,7 @@ def bench(session: nox.Session) -> None:
 
     Further arguments go to that module.
     """
-    _pip_install(session, "browser")
+    _pip_install(session, "browser", *_database_drivers())
     name, *arguments = session.posargs or ["commands"]
     session.run(PYTHON, "-m", f"benchmarks.{name}", *arguments)
 

@@ -15,7 +15,7 @@ LINKED = ("checker", "histories", "nemesis", "protos", "system_under_test", "wor
 UNLINKED = [name for name in LINKED if not Path("hearsay", name).is_dir()]
 MANUAL = (
     *("docs/**/*.md", "docs/store/*.py", "docs/findings/*.py"),
-    *("examples/**/*", "campaigns/*.toml"),
+    *("examples/**/*", "campaigns/**/*.toml"),
 )
 
 

@@ -1,4 +1,4 @@
-"""Measure how long a plain campaign needs to find bugs of the track record, or planted ones.
+"""Measure how long a plain campaign needs to reproduce the track record, or planted bugs.
 
 A campaign gets only the system and its settings.  The processor time is that of the whole
 computer, so nothing else may run.
@@ -13,9 +13,8 @@ import subprocess
 from collections import defaultdict
 from collections.abc import Iterator, Sequence
 from contextlib import suppress
-from itertools import product
 from pathlib import Path
-from typing import Annotated, Final, NamedTuple
+from typing import Annotated, NamedTuple
 
 import typer
 
@@ -26,21 +25,11 @@ from hearsay.options.system_table import BUILT_IN
 from hearsay.system_under_test.gossip_raft.runtime.planted_bugs import BUGS
 from tests.commands import command
 from tests.databases import record
-from tests.databases.measure import pages
-from tests.databases.record import Search
-from tests.databases.servers import environment_for
+from tests.databases.measure import origin_now, pages
+from tests.databases.record import Searches
+from tests.databases.servers import Unavailable, environment_for, require_version
 from tests.databases.trial import first_shown, new_store
 from tests.processes import ROOT
-
-EASY_BUGS: Final = (
-    *("pysyncobj-stale-commit", "etcd-early-ack", "etcd-lease-clock"),
-    *("nats-power-loss", "nats-diverged"),
-)
-HARD_BUGS: Final = (
-    *("hashicorp-transfer", "hashicorp-snapshots", "zookeeper-epoch", "etcd-read-index"),
-    "index-only-vote",
-)
-"""These need several things to coincide.  A hand-written schedule has reached each of them."""
 
 
 class Bug(NamedTuple):
@@ -53,23 +42,35 @@ class Bug(NamedTuple):
     under: tuple[str, ...] = ()
 
 
-def bugs_named(name: str) -> list[Bug]:
-    """Return a planted bug, or the findings with this name or system."""
-    if name in BUGS:
-        return [Bug(name, f"--system {BUILT_IN} --bug {name}")]
-    if not (findings := [row for row in record.read().findings([name]) if row.campaign]):
-        raise typer.BadParameter(f"{name!r} is no planted bug, and no finding with a campaign")
-    return [
+class Result(NamedTuple):
+    """Whether a campaign has shown a bug, and how long it had run by then, or at its end."""
+
+    bug: Bug
+    is_found: bool
+    seconds: int
+    cpu_s: float
+    store: Path
+
+
+def bugs_named(names: list[str]) -> list[Bug]:
+    """Return the bugs and findings with these names or systems; by default, all findings."""
+    findings = [finding for finding in record.read().findings(names) if finding.campaign]
+    systems = (record.system_of(finding.command) for finding in findings)
+    if unknown := set(names) - {*BUGS, *systems, *(finding.name for finding in findings)}:
+        raise typer.BadParameter(f"no planted bug or finding with a campaign is named {unknown}")
+
+    planted = [Bug(name, f"--system {BUILT_IN} --bug {name}") for name in names if name in BUGS]
+    return planted + [
         Bug(finding.name, finding.campaign, finding.server, finding.found, finding.under)
         for finding in findings
     ]
 
 
-def search(
-    bugs: Sequence[Bug], seed: int, budget_s: int, more: str
-) -> Iterator[tuple[Bug, Search, float, Path]]:
-    """Run the campaign that ``bugs`` share; yield each result, its CPU seconds, and the store."""
+def search(bugs: Sequence[Bug], seed: int, budget_s: int, more: str) -> Iterator[Result]:
+    """Run the campaign that ``bugs`` share, until it has shown them all or has ended."""
     first, hidden = bugs[0], [*bugs]
+    if first.server:
+        require_version(first.server, record.system_argument(first.campaign))
     environment, store = environment_for(first.server), new_store(f"{first.name}-{seed}")
     typed = shlex.split(f"campaign {first.campaign} --seed {seed} --budget {budget_s} {more}")
     began, idle = monotonic_seconds(), idle_seconds()
@@ -86,6 +87,10 @@ def search(
         while hidden:
             with suppress(subprocess.TimeoutExpired):
                 process.wait(1)
+            # That is no miss: the campaign has not run, for example because a driver is missing.
+            if process.returncode and not any(store.glob("campaigns/*/*/summary.json")):
+                raise Unavailable(f"the campaign could not run; see {output.name}")
+
             seconds = monotonic_seconds() - began
             cpu_s = cpu_count() * seconds - (idle_seconds() - idle)
             for bug in tuple(hidden):
@@ -93,7 +98,7 @@ def search(
                 is_found = any(first is not None for first in shown)
                 if is_found or process.returncode is not None:
                     hidden.remove(bug)
-                    yield bug, Search(is_found=is_found, seconds=round(seconds)), cpu_s, store
+                    yield Result(bug, is_found, round(seconds), cpu_s, store)
         process.send_signal(signal.SIGINT)
 
 
@@ -107,29 +112,52 @@ def _runs(store: Path) -> Iterator[str]:
 def main(
     names: Annotated[list[str] | None, typer.Argument(help="Bugs or systems.")] = None,
     *,
-    seeds: str = "101..103",
-    hard: Annotated[bool, typer.Option(help="Take the hard bugs, and ten minutes.")] = False,
-    budget: Annotated[int | None, typer.Option(help="The seconds of each campaign.")] = None,
+    seeds: str = "101",
+    budget: Annotated[int, typer.Option(help="The seconds of each campaign.")] = 600,
     more: Annotated[str, typer.Option(help="More options for each campaign.")] = "",
-    write: Annotated[bool, typer.Option(help="Put the medians into the track record.")] = False,
+    write: Annotated[bool, typer.Option(help="Put the results into the track record.")] = False,
 ) -> None:
+    if more and write:
+        raise typer.BadParameter("the track record has only campaigns without --more")
     by_campaign = defaultdict(list)
-    for name in names or (HARD_BUGS if hard else EASY_BUGS):
-        for bug in bugs_named(name):
-            by_campaign[bug.server, bug.campaign].append(bug)
-    print(f"{'bug':24} seed  found  wall s  CPU s  store")
-    results = defaultdict(list)
-    for bugs, seed in product(by_campaign.values(), parse_seeds(seeds)):
-        for bug, result, cpu_s, store in search(bugs, seed, budget or (600 if hard else 180), more):
-            found = "yes" if result.is_found else "no"
-            row = f"{bug.name:24} {seed:4}  {found:5}  {result.seconds:6}  {cpu_s:5.0f}"
+    for bug in bugs_named(names or []):
+        by_campaign[bug.server, bug.campaign].append(bug)
+    origin, all_seeds = origin_now(), tuple(parse_seeds(seeds))
+
+    print(f"Measured {origin}.\n{'bug':24} seed  found  wall s  CPU s  store")
+    has_measured_all = True
+    for bugs in by_campaign.values():
+        try:
+            times = _times_to_find(bugs, all_seeds, budget, more)
+        except Unavailable as error:
+            print(f"{', '.join(bug.name for bug in bugs)}: {error}", flush=True)
+            has_measured_all = False
+            continue
+
+        if write:
+            for name in times.keys() - BUGS.keys():
+                seconds = tuple(sorted(times[name]))
+                searches = Searches(
+                    seeds=all_seeds, budget_s=budget, seconds=seconds, origin=origin
+                )
+                record.write(name, searches)
+            pages()
+    raise typer.Exit(0 if has_measured_all else 1)
+
+
+def _times_to_find(
+    bugs: Sequence[Bug], seeds: Sequence[int], budget_s: int, more: str
+) -> dict[str, list[int]]:
+    """Make one campaign for each seed; return the seconds after which they showed each bug."""
+    times: dict[str, list[int]] = {bug.name: [] for bug in bugs}
+    for seed in seeds:
+        for bug, is_found, seconds, cpu_s, store in search(bugs, seed, budget_s, more):
+            found = "yes" if is_found else "no"
+            row = f"{bug.name:24} {seed:4}  {found:5}  {seconds:6}  {cpu_s:5.0f}"
             print(f"{row}  {store}", flush=True)
-            results[bug.name].append((not result.is_found, result.seconds))
-    if write:
-        for name in results.keys() - BUGS.keys():
-            is_missed, seconds = sorted(results[name])[len(results[name]) // 2]
-            record.write(name, Search(is_found=not is_missed, seconds=seconds))
-        pages()
+            if is_found:
+                times[bug.name].append(seconds)
+    return times
 
 
 if __name__ == "__main__":

@@ -10,6 +10,7 @@ issue 17223).  This run shows that within seconds:
 import json
 import socket
 import sys
+from importlib.metadata import version
 from pathlib import Path
 from typing import Any
 
@@ -83,6 +84,9 @@ class DuckDB(System):
         nodes=1, time_s=10, options={name: {"deletes-percent": 20} for name in workloads}
     )
     clients = Clients(refusals=(Conflict,))
+
+    def describe_version(self) -> str:
+        return version("duckdb")
 
     def command(self, node: Node) -> list[str]:
         return [sys.executable, SERVER, str(node.port()), str(node.directory / "data.duckdb")]

@@ -3,7 +3,9 @@
 Build it against Debian's packages, into a directory on your PATH:
 
     apt install golang-go golang-github-hashicorp-raft-boltdb-dev
-    GO111MODULE=off GOPATH=/usr/share/gocode go build -o ~/.local/bin/hashicorp_raft *.go
+    export GO111MODULE=off GOPATH=/usr/share/gocode
+    version=$(dpkg-query --show --showformat='${Version}' golang-github-hashicorp-raft-dev)
+    go build -ldflags "-X main.version=$version" -o ~/.local/bin/hashicorp_raft *.go
     hearsay campaign --system hashicorp_raft.py --budget 10m
 """
 
@@ -11,6 +13,7 @@ import json
 import socket
 from collections.abc import Iterator, Sequence
 from contextlib import closing, suppress
+from subprocess import check_output
 from typing import Any
 
 from hearsay import (
@@ -76,6 +79,9 @@ class HashicorpRaft(Replicated, Reconfigurable):
     election_ms: int = 200
     snapshot_entries: int = 8192
     fast_heartbeats: bool = True
+
+    def describe_version(self) -> str:
+        return check_output(["hashicorp_raft", "-version"], text=True)  # noqa: S607  It is on PATH.
 
     def command(self, node: Node) -> list[str]:
         return [

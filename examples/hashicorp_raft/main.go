@@ -5,6 +5,7 @@ package main
 import (
 	"encoding/json"
 	"flag"
+	"fmt"
 	"hash/crc32"
 	"io"
 	"log"
@@ -19,6 +20,9 @@ import (
 	"github.com/hashicorp/raft"
 	raftboltdb "github.com/hashicorp/raft-boltdb"
 )
+
+// version is that of hashicorp/raft. The linker sets it, since the library does not know its own.
+var version = "unknown"
 
 type request struct {
 	Op, Key, Node   string
@@ -177,7 +181,12 @@ func main() {
 	timeout := flag.Duration("election", time.Second, "the election time-out")
 	entries := flag.Uint64("snapshot", 8192, "the entries between snapshots, and kept after one")
 	fast := flag.Bool("fast", true, "whether heartbeats bypass the main loop, as they do by default")
+	wantsVersion := flag.Bool("version", false, "print the version of hashicorp/raft, and exit")
 	flag.Parse()
+	if *wantsVersion {
+		fmt.Println(version)
+		return
+	}
 	config.LocalID, config.LogLevel = raft.ServerID(*name), "info"
 	config.HeartbeatTimeout, config.ElectionTimeout = *timeout, *timeout
 	config.LeaderLeaseTimeout, config.SnapshotInterval = *timeout, *timeout

@@ -22,7 +22,7 @@ _EXAMPLE_GLOBS: Final = (
     "docs/store/*.py",
     "docs/findings/*.py",
     "examples/**/*",
-    "campaigns/*.toml",
+    "campaigns/**/*.toml",
 )
 _DIRECTIVE: Final = re.compile(r"^::: (\S+)(\n +.*)*", re.MULTILINE)
 """A line with its options, in place of which the web site shows a name's documentation."""

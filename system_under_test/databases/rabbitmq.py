@@ -100,6 +100,14 @@ def find_erl() -> Path:
     return Path(find_program("erl", package="rabbitmq-server")).resolve()
 
 
+def find_home() -> Path:
+    # `rabbitmq-server` is a wrapper.  The real script lies beside the wrapper's target, and links
+    # into the home.
+    wrapper = Path(find_program("rabbitmq-server", package="rabbitmq-server")).resolve()
+    real_script = wrapper.with_name("rabbitmq-server").resolve()
+    return real_script.parents[1]
+
+
 def evaluate(node: Node, expression: str, timeout_s: int = 2) -> str:
     """Return the value of an Erlang expression on the node.  `rabbitmqctl` would start a VM.
 
@@ -133,13 +141,14 @@ class RabbitMQ(Replicated, Reconfigurable):
     partitions: Literal["pause_minority", "autoheal", "ignore"] = "pause_minority"
     wal_bytes: int = 16_000_000
 
+    def describe_version(self) -> str:
+        (broker,) = find_home().glob("plugins/rabbit-*")
+        return broker.name.removeprefix("rabbit-")
+
     def command(self, node: Node) -> list[str]:
-        # `rabbitmq-server` is a wrapper that changes the user and writes to /var, so we start the
-        # VM ourselves.  The real script lies beside the wrapper's target, and links into the home.
-        wrapper = Path(find_program("rabbitmq-server", package="rabbitmq-server")).resolve()
-        real_script = wrapper.with_name("rabbitmq-server").resolve()
-        home = real_script.parents[1]
-        if self.queues == "mirrored" and not any(home.glob("plugins/rabbit-3.*")):
+        # `rabbitmq-server` changes the user and writes to /var, so we start the VM ourselves.
+        home = find_home()
+        if self.queues == "mirrored" and not self.describe_version().startswith("3."):
             raise FileNotFoundError("mirrored queues need RabbitMQ 3; version 4 has none")
         (node.directory / "rabbitmq.config").write_text(self.config(node))
         environment = {

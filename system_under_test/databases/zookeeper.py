@@ -11,6 +11,7 @@ from collections.abc import Sequence
 from contextlib import closing, suppress
 from pathlib import Path
 from socket import create_connection
+from subprocess import check_output
 from typing import Any, Literal
 
 from kazoo.client import KazooClient
@@ -158,6 +159,11 @@ class ZooKeeper(Replicated, Reconfigurable):
     @property
     def promises(self) -> str:
         return "linearizable" if self.reads == "after-write" else "sequential"
+
+    def describe_version(self) -> str:
+        java = find_program("java", package="zookeeper")
+        main = "org.apache.zookeeper.version.VersionInfoMain"
+        return check_output([java, "-cp", self.jars, main], text=True)
 
     def command(self, node: Node) -> list[str]:
         java = find_program("java", package="zookeeper")

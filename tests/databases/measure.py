@@ -2,16 +2,21 @@
 
 from __future__ import annotations
 
+import platform
+import re
 from concurrent.futures import ThreadPoolExecutor
+from pathlib import Path
 from typing import Annotated, Final
 
 import typer
 
 from hearsay.base.files import write_atomically
+from hearsay.base.operating_system import cpu_count
 from hearsay.base.wall_clock import utc_now
+from hearsay.store.provenance import git_commit
 from tests.databases import record
 from tests.databases.page import pages_of
-from tests.databases.record import Tries
+from tests.databases.record import Origin, Tries
 from tests.databases.trial import (
     STORES,
     Result,
@@ -46,7 +51,7 @@ def findings(
         _log(f"{name}: {'ok' if result.is_expected else 'WRONG'}: {result.headline}\n    {where}")
         return result
 
-    pool = ThreadPoolExecutor(jobs)
+    origin, pool = origin_now(), ThreadPoolExecutor(jobs)
     started = {
         finding.name: [
             [pool.submit(run, finding.name + name, trial) for _ in range(tries)]
@@ -58,7 +63,8 @@ def findings(
         for name, (runs, controls) in started.items():
             seconds = sorted(run.result().seconds for run in runs if run.result().is_expected)
             valid = sum(run.result().is_expected for run in controls)
-            _note(name, Tries(runs=tries, seconds=tuple(seconds), valid=valid), write=write)
+            result = Tries(runs=tries, seconds=tuple(seconds), valid=valid, origin=origin)
+            _note(name, result, write=write)
     finally:
         pool.shutdown(cancel_futures=True)
 
@@ -68,6 +74,16 @@ def pages() -> None:
     """Bring the track record and the pages of the databases up to date."""
     for page, text in pages_of(record.read()).items():
         write_atomically(page, text.encode())
+
+
+def origin_now() -> Origin:
+    """Describe this day, checkout and machine.  Call it before a result changes the checkout."""
+    processor = re.search(r"model name\s*: (.*)", Path("/proc/cpuinfo").read_text(encoding="utf-8"))
+    return Origin(
+        date=utc_now().date().isoformat(),
+        commit=git_commit() or "unknown",
+        machine=f"{cpu_count()} cores of {processor[1] if processor else platform.machine()}",
+    )
 
 
 def _note(name: str, result: Tries, *, write: bool) -> None:

@@ -10,7 +10,7 @@ from collections.abc import Iterable, Iterator
 from pathlib import Path
 from typing import Final
 
-from tests.databases.record import Finding, Record, Server, Sighting, system_of
+from tests.databases.record import Finding, Record, Searches, Server, Sighting, system_of
 from tests.tidy.source_tree import ROOT
 
 PAGE: Final = ROOT / "docs" / "track-record.md"
@@ -32,7 +32,10 @@ def pages_of(record: Record) -> dict[Path, str]:
             page = next(
                 _page_of(finding) for finding in record.finding if finding.server == seen.server
             )
-            parts[page].append(f"Also seen: {seen.title} ({seen.source}). Command: {seen.repeat}.")
+            parts[page].append(
+                f"Also seen in {record.servers[seen.server].name}: {seen.title} ({seen.source})."
+                f" Command: {seen.repeat}."
+            )
     return {page: _filled(page, paragraphs) for page, paragraphs in parts.items()}
 
 
@@ -66,12 +69,38 @@ def _overview(record: Record) -> Iterator[str]:
         lines = (f"| {record.servers[key].name} | {' | '.join(cells)} |" for key, *cells in rows)
         yield f"## {heading}"
         yield "\n".join(("| system | finding | source | command |", "|---|---|---|---|", *lines))
-    searches = record.measured.searches.values()
-    yield (
-        "A campaign of up to ten minutes, given only the system and its settings, found"
-        f" {sum(search.is_found for search in searches)} of the {len(searches)} findings for which"
-        " it was tried."
+    yield from _searches(record)
+
+
+def _searches(record: Record) -> Iterator[str]:
+    measured = [
+        (finding, searches)
+        for finding in record.finding
+        if (searches := record.measured.searches.get(finding.name))
+    ]
+    campaigns = sum(len(searches.seeds) for _, searches in measured)
+    successes = sum(len(searches.seconds) for _, searches in measured)
+    origins = dict.fromkeys(str(searches.origin) for _, searches in measured)
+    rows = (
+        f"| {record.servers[finding.server].name} | {_link(finding)} | `{finding.campaign}` |"
+        f" {', '.join(map(str, searches.seeds))} | {_times(searches)} |"
+        for finding, searches in measured
     )
+
+    yield "## How soon a campaign reproduces them"
+    yield (
+        "The commands above name the faults that a finding needs. A campaign is given only the"
+        f" system and its settings. It reproduced the finding in {successes} of these {campaigns}"
+        f" searches. `nox -s bench -- campaigns --write` measured them {'; and '.join(origins)}."
+    )
+    header = "| system | finding | options of `hearsay campaign` | seed | reproduced after |"
+    yield "\n".join((header, "|---|---|---|---|---|", *rows))
+
+
+def _times(searches: Searches) -> str:
+    misses = len(searches.seeds) - len(searches.seconds)
+    times = [f"{seconds} s" for seconds in searches.seconds]
+    return ", ".join(times + [f"**not within {searches.budget_s} s**"] * misses)
 
 
 def _link(finding: Finding) -> str:
@@ -87,18 +116,20 @@ def _details(record: Record, finding: Finding) -> Iterator[str]:
     yield "\n".join(
         (
             "```sh",
-            f"# {_origin(record.servers[finding.server])}:",
+            f"# {_installed(record.servers[finding.server])}:",
             f"hearsay run {finding.command}",
-            f"# The control, with {_origin(other)}:" if other else "# The control:",
+            f"# The control, with {_installed(other)}:" if other else "# The control:",
             f"hearsay run {finding.control}",
             "```",
         )
     )
     facts = []
+    if "examples/" in finding.command:
+        facts.append("Run these in a clone, or in the folder that `hearsay docs` names.")
     if tries := record.measured.tries.get(finding.name):
         facts.append(
             f"{len(tries.seconds)} of {tries.runs} runs showed it, and {tries.valid} of"
-            f" {tries.runs} controls were valid."
+            f" {tries.runs} controls were valid (measured {tries.origin})."
         )
     if finding.history:
         own = finding.workload and f" (check it with `--workload '{finding.workload}'`)"
@@ -106,11 +137,5 @@ def _details(record: Record, finding: Finding) -> Iterator[str]:
     yield " ".join(facts)
 
 
-def _origin(server: Server) -> str:
-    sources = {
-        "Debian 13" if server.go else "Debian 12": " ".join(server.debian),
-        "conda-forge": server.conda,
-        "PyPI": server.pypi,
-    }
-    packages = (f"{names} from {source}" for source, names in sources.items() if names)
-    return f"{server.name} ({', '.join(packages)})"
+def _installed(server: Server) -> str:
+    return f"{server.name} ({server.origin})"

@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import fcntl
 import json
+import re
 import shlex
 from pathlib import Path
 from typing import Final, Literal
@@ -33,7 +34,8 @@ class _Entry(Struct, frozen=True, forbid_unknown_fields=True):
 class Server(_Entry, frozen=True, kw_only=True):
     """A version of a system, and the packages of Debian, conda-forge or PyPI that have it.
 
-    ``go`` is a folder with a ``main.go``, which is built against the packages of Debian.
+    The first number in ``name`` is the version.  ``go`` is a folder with a ``main.go``, which is
+    built against the packages of Debian; the last of those is the library under test.
     """
 
     name: str
@@ -42,9 +44,29 @@ class Server(_Entry, frozen=True, kw_only=True):
     pypi: str = ""
     go: str = ""
 
+    @property
+    def origin(self) -> str:
+        """Say where the packages come from."""
+        sources = {
+            "Debian 13" if self.go else "Debian 12": " ".join(self.debian),
+            "conda-forge": self.conda,
+            "PyPI": self.pypi,
+        }
+        return ", ".join(f"{names} from {source}" for source, names in sources.items() if names)
+
+    def has_version(self, described: str) -> bool:
+        """Return whether a server that describes itself so is this one; 15.18 is a version 15."""
+        wanted = _first_version(self.name)
+        return _first_version(described)[: len(wanted)] == wanted
+
+
+def _first_version(text: str) -> list[str]:
+    found = re.search(r"(?:^|[ =])v?(\d+(\.\d+)*)", text)
+    return found[1].split(".") if found else []
+
 
 class Finding(_Entry, frozen=True, kw_only=True):
-    """A violation that Hearsay has found.
+    """A violation that Hearsay has found or reproduced.
 
     Attributes:
         name: Selects it in ``nox -s databases -- NAME``.
@@ -80,13 +102,28 @@ class Finding(_Entry, frozen=True, kw_only=True):
 
 
 class Sighting(_Entry, frozen=True, kw_only=True):
-    """A finding that has no trial and no control; ``repeat`` says how to see it again."""
+    """A finding that has no trial and no control; ``repeat`` says how to see it again.
+
+    If it has a write-up, the track record shows ``repeat`` beside the server's version.  It must
+    then be no command, which would test whichever version is installed.
+    """
 
     group: Group
     server: str
     title: str
     source: str
     repeat: str
+
+
+class Origin(_Entry, frozen=True, kw_only=True):
+    """When, with which of Hearsay's commits and on which machine something was measured."""
+
+    date: str
+    commit: str
+    machine: str
+
+    def __str__(self) -> str:
+        return f"on {self.date}, at commit {self.commit}, on {self.machine}"
 
 
 class Tries(_Entry, frozen=True, kw_only=True):
@@ -100,33 +137,43 @@ class Tries(_Entry, frozen=True, kw_only=True):
     runs: int
     seconds: tuple[int, ...]
     valid: int
+    origin: Origin
 
     @property
     def needed(self) -> int:
-        """Return the number of tries that all miss with at most ``MISS_CHANCE``.
-
-        A few runs say little about a rate, so every rate counts as far as it fits them (Laplace's
-        rule of succession).  Three of three then need five tries, and two of three need eleven.
-        """
-        misses, chance, tries = self.runs - len(self.seconds), 1.0, 0
-        while chance > MISS_CHANCE and tries < TRIES_MAX:
-            chance *= (misses + tries + 1) / (self.runs + tries + 2)
-            tries += 1
-        return tries
+        return tries_needed(runs=self.runs, misses=self.runs - len(self.seconds))
 
 
-class Search(_Entry, frozen=True, kw_only=True):
-    """A campaign that looked for a finding: it ended after ``seconds``, at once if it found it."""
+def tries_needed(*, runs: int, misses: int) -> int:
+    """Return the number of tries that all miss with at most ``MISS_CHANCE``.
 
-    is_found: bool
-    seconds: int
+    A few runs say little about a rate, so every rate counts as far as it fits them (Laplace's
+    rule of succession).  Three of three then need five tries, and two of three need eleven.
+    """
+    chance, tries = 1.0, 0
+    while chance > MISS_CHANCE and tries < TRIES_MAX:
+        chance *= (misses + tries + 1) / (runs + tries + 2)
+        tries += 1
+    return tries
+
+
+class Searches(_Entry, frozen=True, kw_only=True):
+    """Campaigns of ``budget_s`` that looked for a finding, one for each of the ``seeds``.
+
+    ``seconds`` has the time on the clock after which it showed, for each campaign in which it did.
+    """
+
+    seeds: tuple[int, ...]
+    budget_s: int
+    seconds: tuple[int, ...]
+    origin: Origin
 
 
 class Measured(_Entry, frozen=True, kw_only=True):
     """The results of the findings, by their names."""
 
     tries: dict[str, Tries] = {}
-    searches: dict[str, Search] = {}
+    searches: dict[str, Searches] = {}
 
 
 class Record(_Entry, frozen=True, kw_only=True):
@@ -146,16 +193,20 @@ class Record(_Entry, frozen=True, kw_only=True):
         ]
 
 
-def system_of(arguments: str) -> str:
+def system_argument(arguments: str) -> str:
     args = shlex.split(arguments)
-    return Path(args[args.index("--system") + 1]).stem
+    return args[args.index("--system") + 1]
+
+
+def system_of(arguments: str) -> str:
+    return Path(system_argument(arguments)).stem
 
 
 def read(path: Path = FILE) -> Record:
     return msgspec.toml.decode(path.read_bytes(), type=Record)
 
 
-def write(finding: str, result: Tries | Search, path: Path = FILE) -> None:
+def write(finding: str, result: Tries | Searches, path: Path = FILE) -> None:
     """Replace one result of a finding; other processes may do so at the same time."""
     name = f"{'tries' if isinstance(result, Tries) else 'searches'}.{_toml(finding)} = "
     with path.open("r+", encoding="utf-8") as file:

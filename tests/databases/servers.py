@@ -7,6 +7,7 @@ import shutil
 import subprocess
 import sys
 import threading
+from collections.abc import Mapping
 from pathlib import Path
 from typing import Final
 
@@ -20,7 +21,7 @@ _INSTALLING: Final = threading.Lock()
 
 
 class Unavailable(Exception):
-    """A server cannot be installed here."""
+    """A server cannot be installed here, or not in the version that a finding names."""
 
 
 def environment_for(key: str) -> dict[str, str]:
@@ -32,8 +33,7 @@ def environment_for(key: str) -> dict[str, str]:
         if server.debian:
             _install_debian(*server.debian)
         if server.go:
-            build = ("env", "GO111MODULE=off", "GOPATH=/usr/share/gocode", "go", "build", "-o")
-            _run(*build, str(home / key), *map(str, (ROOT / server.go).glob("*.go")))
+            _build_with_go(ROOT / server.go, home / key, library=server.debian[-1])
             first["PATH"] = home
         if server.conda:
             _install(home, "micromamba", "create", "-y", "-c", "conda-forge", server.conda, "-p")
@@ -46,6 +46,35 @@ def environment_for(key: str) -> dict[str, str]:
         name: os.pathsep.join(filter(None, [str(path), os.environ.get(name)]))
         for name, path in first.items()
     }
+
+
+def require_version(key: str, system: str) -> None:
+    """Raise ``Unavailable`` unless ``system`` would run the version that the server's name has.
+
+    Debian's packages have no version in their names, and ``PATH`` may lead to yet another server.
+    So this asks the system file, in the environment of its runs.
+    """
+    server = record.read().servers[key]
+    ask = (
+        "import sys; from hearsay.planning.system_file import load_system;"
+        " print(load_system(sys.argv[1]).describe_version())"
+    )
+    answer = _run(sys.executable, "-c", ask, system, environment=environment_for(key))
+    described = answer.strip().partition("\n")[0]
+    if not server.has_version(described):
+        raise Unavailable(
+            f"this needs {server.name} ({server.origin}), but {system} reports {described!r} here;"
+            f" use a machine that has that version, and remove {CACHE / key} if it is out of date"
+        )
+
+
+def _build_with_go(folder: Path, program: Path, *, library: str) -> None:
+    version = _run("dpkg-query", "--show", "--showformat=${Version}", library)
+    _run(
+        *("go", "build", "-ldflags", f"-X main.version={version}", "-o", str(program)),
+        *map(str, folder.glob("*.go")),
+        environment=os.environ | {"GO111MODULE": "off", "GOPATH": "/usr/share/gocode"},
+    )
 
 
 def _install_debian(*packages: str) -> None:
@@ -70,9 +99,12 @@ def _install(home: Path, *command: str) -> None:
         raise
 
 
-def _run(*command: str) -> None:
+def _run(*command: str, environment: Mapping[str, str] | None = None) -> str:
     if not shutil.which(command[0]):
         raise Unavailable(f"{command[0]} is missing, so this cannot run: {' '.join(command)}")
-    done = subprocess.run(command, capture_output=True, text=True, check=False)
+    done = subprocess.run(
+        command, env=environment, cwd=ROOT, capture_output=True, text=True, check=False
+    )
     if done.returncode:
         raise Unavailable(f"{' '.join(command)} failed: {done.stderr.strip()}")
+    return done.stdout

@@ -9,9 +9,10 @@ from pathlib import Path
 
 import pytest
 
-from tests.databases import record, run
+from tests.databases import record, run, servers
+from tests.databases.measure import origin_now
 from tests.databases.page import PAGE, pages_of
-from tests.databases.record import Search, Tries
+from tests.databases.record import Searches, Server, Tries, tries_needed
 from tests.databases.servers import Unavailable
 from tests.databases.trial import Result, Trial, first_shown
 from tests.golden_files import GoldenFiles
@@ -46,6 +47,45 @@ def test_what_each_finding_names_exists() -> None:
         assert not re.search(finding.found, ""), "it would match every verdict"
 
 
+def test_the_track_record_has_no_command_that_would_test_any_version() -> None:
+    findings = PAGE.read_text(encoding="utf-8").partition("## How soon")[0]
+    assert re.findall(r"\| [^|]*`hearsay .*\|$", findings, re.MULTILINE) == []
+
+
+@pytest.mark.parametrize(
+    ("name", "described", "is_same"),
+    [
+        ("hashicorp/raft 1.5.0", "1.5.0-1", True),
+        ("hashicorp/raft 1.5.0", "1.1.2-1", False),
+        ("hashicorp/raft 1.5.0", "unknown", False),
+        ("etcd 3.4.2", "etcd Version: 3.4.23", False),
+        ("PostgreSQL 15", "postgres (PostgreSQL) 15.18 (Debian 15.18-0+deb12u1)", True),
+        ("PostgreSQL 15", "postgres (PostgreSQL) 17.15", False),
+        ("MariaDB 10.11 with Galera 4", "/opt/db2/mariadbd  Ver 10.11.19-MariaDB", True),
+    ],
+)
+def test_a_version_is_compared_as_far_as_the_record_names_it(
+    name: str, described: str, *, is_same: bool
+) -> None:
+    assert Server(name=name).has_version(described) is is_same
+
+
+@pytest.mark.deep
+def test_a_trial_refuses_a_server_of_another_version(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
+) -> None:
+    server = tmp_path / "etcd"
+    server.touch(0o755)
+    monkeypatch.setattr(servers, "environment_for", lambda _: {"PATH": str(tmp_path)})
+
+    server.write_text("#!/bin/sh\necho etcd Version: 3.4.23")
+    servers.require_version("etcd", "etcd")
+
+    server.write_text("#!/bin/sh\necho etcd Version: 3.5.16")
+    assert not run.passes(Trial("--system etcd", server="etcd"))
+    assert "this needs etcd 3.4.23" in capsys.readouterr().out
+
+
 def test_the_workflow_of_slow_tests_runs_every_system() -> None:
     workflow = (ROOT / ".github" / "workflows" / "slow-tests.yml").read_text(encoding="utf-8")
     listed = re.findall(r"\w+", workflow.partition("systems:")[2].partition("steps:")[0])
@@ -54,8 +94,10 @@ def test_the_workflow_of_slow_tests_runs_every_system() -> None:
 
 def test_results_replace_their_own_line_and_nothing_else(tmp_path: Path) -> None:
     shutil.copy(record.FILE, file := tmp_path / "record.toml")
-    search, tries = Search(is_found=True, seconds=9), Tries(runs=2, seconds=(7,), valid=2)
-    record.write("new", Tries(runs=1, seconds=(), valid=0), file)
+    origin = origin_now()
+    search = Searches(seeds=(1, 2), budget_s=60, seconds=(9,), origin=origin)
+    tries = Tries(runs=2, seconds=(7,), valid=2, origin=origin)
+    record.write("new", Tries(runs=1, seconds=(), valid=0, origin=origin), file)
     record.write('a "name"', search, file)
     record.write("new", tries, file)
     measured = record.read(file).measured
@@ -66,11 +108,11 @@ def test_results_replace_their_own_line_and_nothing_else(tmp_path: Path) -> None
 
 @pytest.mark.parametrize(("found", "runs", "needed"), [(3, 3, 5), (2, 3, 11), (30, 30, 2)])
 def test_a_lower_or_less_certain_rate_gets_more_tries(found: int, runs: int, needed: int) -> None:
-    assert Tries(runs=runs, seconds=(1,) * found, valid=runs).needed == needed
+    assert tries_needed(runs=runs, misses=runs - found) == needed
 
 
 def test_a_finding_that_never_showed_gets_a_limited_number_of_tries() -> None:
-    assert Tries(runs=3, seconds=(), valid=3).needed == record.TRIES_MAX
+    assert tries_needed(runs=3, misses=3) == record.TRIES_MAX
 
 
 @pytest.mark.parametrize(

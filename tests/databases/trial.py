@@ -17,14 +17,14 @@ from typing import Final
 
 from hearsay.base.exit_codes import ExitCode
 from tests.commands import command
-from tests.databases.record import Finding, Tries, system_of
-from tests.databases.servers import environment_for
+from tests.databases.record import Finding, Tries, system_argument, system_of, tries_needed
+from tests.databases.servers import environment_for, require_version
 from tests.processes import ROOT
 
 STORES: Final = Path(tempfile.gettempdir(), f"hearsay-trials-{os.getuid()}")
 """Keeps the runs that did not end as expected."""
 
-USUAL_TRIES: Final = Tries(runs=3, seconds=(0, 0, 0), valid=3).needed
+USUAL_TRIES: Final = tries_needed(runs=3, misses=0)
 """The tries for a violation whose rate was not measured."""
 
 
@@ -36,7 +36,8 @@ class Trial:
         arguments: The arguments of ``hearsay run``.
         found: A regular expression that must match in ``verdict.json``; "" if the run must be
             valid.
-        server: A key of the track record's servers; by default, the name of the system.
+        server: A key of the track record's servers, whose version the run must then have.  By
+            default, the server with the name of the system is installed, in whichever version.
         tries: The number of runs that may be needed to show ``found``.
     """
 
@@ -89,6 +90,8 @@ class Result:
 
 def attempt(trial: Trial, *, keep: bool = False) -> Result:
     """Run ``trial`` with a new seed; keep the run if it surprises, or if ``keep`` says so."""
+    if trial.server:
+        require_version(trial.server, system_argument(trial.arguments))
     environment, store = environment_for(trial.server or trial.system), new_store(trial.system)
     done = subprocess.run(
         command("run", *shlex.split(trial.arguments), "--store", store),

@@ -3,18 +3,22 @@
 from __future__ import annotations
 
 import re
+import tomllib
 from collections.abc import Iterator
 
 import pytest
 from rich.console import Console
 
-from hearsay.cli.manual import find_page, pages
+from hearsay.cli.manual import examples, find_page, pages
 from hearsay.cli.output.markdown import MarkdownPage
 from tests.commands import hearsay_here
 from tests.tidy.source_tree import ROOT, python_files, relative
 
 _TEMPLATES = (".html", ".jinja", ".toml", ".txt", ".yml")
 _POINTER = re.compile(r"hearsay\s+docs\s+([a-z][\w/.-]*\w)")
+_FILE_IN_A_FOLDER = re.compile(
+    r"(?:--schedule|--system|hearsay campaign) (\w+/[\w/-]+\.(?:toml|py))"
+)
 _OF_THE_CHECKOUT = re.compile(
     r"(?<![\w/.])(?<!hearsay docs )(docs|examples|campaigns)/[\w/-]+\.(md|py|toml)"
     r"|\b(ARCHITECTURE|CONTRIBUTING|README)\.md"
@@ -72,6 +76,23 @@ def test_a_terminal_gets_whole_tables_and_links_to_type() -> None:
         console.print(MarkdownPage("[a](faults.md#b) [c](#d)"))
     assert shown.get().count("x") == 60
     assert "a (hearsay docs faults) c " in shown.get()
+
+
+def test_the_package_has_every_schedule_and_system_file_that_its_pages_and_campaigns_name() -> None:
+    named = {
+        path
+        for page in pages().values()
+        for path in _FILE_IN_A_FOLDER.findall(page.read_text(encoding="utf-8"))
+    }
+    for campaign in ROOT.glob("campaigns/*.toml"):
+        matrices = tomllib.loads(campaign.read_text(encoding="utf-8"))["matrix"]
+        named |= {f"campaigns/{matrix['schedule']}" for matrix in matrices if "schedule" in matrix}
+
+    assert {
+        "examples/schedules/depose_leaders.toml",
+        "campaigns/schedules/long-outages.toml",
+    } <= named
+    assert named <= {relative(path) for path in examples()}
 
 
 @pytest.mark.deep
