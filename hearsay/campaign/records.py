@@ -36,7 +36,7 @@ from hearsay.campaign.task import Task
 from hearsay.checker.metrics.impact import Impact
 from hearsay.checker.verdicts.causes import RULES, Cause
 from hearsay.checker.verdicts.severity import Severity
-from hearsay.store.run_warnings import RunWarning
+from hearsay.store.run_warnings import RunWarning, WarningKind
 from hearsay.system_under_test.programs.processes.line_coverage import Line
 
 SCHEMA_VERSION: Final = 2
@@ -144,6 +144,10 @@ class TaskResult(Struct, frozen=True, kw_only=True, tag="Ran"):
     def has_failed(self) -> bool:
         """Return whether the summary lists the run; an inconclusive one counts, too."""
         return self.verdict not in {"valid", KNOWN, NO_EFFECT}
+
+    @property
+    def is_cut_short(self) -> bool:
+        return any(warning.kind is WarningKind.CUT_SHORT for warning in self.warnings)
 
     @property
     def is_conclusive(self) -> bool:

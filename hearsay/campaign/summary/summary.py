@@ -385,8 +385,9 @@ def _retried_failures(
             yield RetriedFailure(failure, Recurrence.OUT_OF_SCOPE)
         elif results.has_come_back(failure.signature, retries[0], tasks):
             yield RetriedFailure(failure, Recurrence.CAME_BACK)
-        # Another failure, such as a crash, may have kept this one from showing.
-        elif any(result.verdict in ("valid", KNOWN) for result in made):
+        # Another failure, such as a crash, may have kept this one from showing.  So may the end of
+        # the campaign's time.
+        elif any(result.verdict in ("valid", KNOWN) and not result.is_cut_short for result in made):
             yield RetriedFailure(failure, Recurrence.DID_NOT_COME_BACK)
         else:
             yield RetriedFailure(failure, Recurrence.UNDECIDED)

@@ -80,3 +80,4 @@ def test_a_run_goes_on_while_only_writes_stall_but_begins_no_fault() -> None:
     run = Cluster(Driver(options, calls, final_reads, one_kill(at_s=18, is_paced=False)), client)
     assert healed_s(run.run()) == 22
     assert not run.times(Inject)
+    assert is_cut_short(run)

@@ -29,6 +29,7 @@ from hearsay.campaign.spec import read_spec, sampled_task
 from hearsay.campaign.summary.summary import summarize
 from hearsay.campaign.task import Task
 from hearsay.campaign.workers.jobs import Job, RunJob
+from hearsay.store.run_warnings import RunWarning, WarningKind
 from tests.hearsay.campaign.findings import task, task_result
 from tests.hearsay.campaign.test_coordinator import STORE, Nobody
 
@@ -43,6 +44,7 @@ class Night:
     verdict: Callable[[Task], str] = lambda _: "valid"
     count: int = 1
     seconds: float = 1
+    warnings: tuple[RunWarning, ...] = ()
     made: list[Task] = field(default_factory=list)
 
     def imap_unordered(self, items: Iterable[Job]) -> Iterator[tuple[Job, Record]]:
@@ -50,7 +52,9 @@ class Night:
             assert isinstance(job, RunJob)
             self.made.append(job.task)
             verdict = self.verdict(job.task)
-            result = replace(task_result(job.task.number, verdict), seconds=self.seconds)
+            result = replace(
+                task_result(job.task.number, verdict), seconds=self.seconds, warnings=self.warnings
+            )
             yield job, replace(result, signatures=(LOST,) if verdict == "known" else ())
 
     def run(
@@ -99,6 +103,14 @@ def test_the_same_run_comes_first_until_it_fails(
         102,
     ]
     assert night.made[0].options == failed.options
+
+
+@pytest.mark.deep
+def test_a_repetition_that_was_cut_short_does_not_show_that_a_failure_is_gone(
+    tmp_path: Path,
+) -> None:
+    night = Night(warnings=(RunWarning(WarningKind.CUT_SHORT, ""),))
+    assert night.run(tmp_path, RANDOM, last_run(tmp_path, RANDOM)[1]) == [Recurrence.UNDECIDED]
 
 
 @pytest.mark.deep
