@@ -48,7 +48,7 @@ from hearsay.campaign.spec import (
     raw_run_options,
     tasks_of,
 )
-from hearsay.campaign.summary.summary import is_finished, planned_tasks
+from hearsay.campaign.summary.summary import is_finished, planned_tasks, unfinished_tasks
 from hearsay.campaign.task import Task, required_tasks
 from hearsay.campaign.triage import SHRINK_MARGIN_S, Triage
 from hearsay.campaign.workers.jobs import CanaryJob, Job, RerunJob, RunJob, ShrinkJob
@@ -189,6 +189,7 @@ class Coordinator:
         """The signatures of the failures whose shrinking began before all runs had ended."""
 
         self._required = required_tasks(self.tasks)
+        self._interrupted = unfinished_tasks(directory.path)
         self._started = set(self.results.by_task)
         self._under_way: list[Job] = []
         self._startup = StartupTracker(self.tasks, self.results)
@@ -222,6 +223,11 @@ class Coordinator:
     @property
     def _seconds_left(self) -> float:
         return self._limit_s - self.elapsed_s
+
+    @property
+    def unfinished(self) -> set[int]:
+        """Return the numbers of the runs that began, now or before, but have not ended."""
+        return (self._interrupted | self._started) - self.results.by_task.keys()
 
     @property
     def has_runs_under_way(self) -> bool:
@@ -439,6 +445,10 @@ class Coordinator:
         return task.expected_seconds if result is None else result.seconds
 
     def _has_time_for(self, task: Task) -> bool:
+        # A failing run lasts longest, so an interruption most likely hits that one.  Its time was
+        # granted before, and the campaign must not pass without it.
+        if task.number in self._interrupted:
+            return True
         if task.number in self._required and not self._has_begun_run_in(task.mode):
             return True
         expected_s = self._estimates.expected_s(RunJob(task=task))

@@ -11,7 +11,7 @@ from hearsay.campaign.sampling.rates import RateLimits
 from hearsay.campaign.sampling.run_durations import durations_for
 from hearsay.campaign.sampling.values import TIME
 from hearsay.campaign.spec import Spec
-from hearsay.campaign.task import Task
+from hearsay.campaign.task import LIVE_OVERHEAD_S, Task
 from hearsay.campaign.workers.jobs import CanaryJob, Job, RerunJob, RunJob, ShrinkJob
 from hearsay.checker.metrics.impact import Impact
 
@@ -25,9 +25,9 @@ class Estimates:
     def __init__(self, spec: Spec) -> None:
         self._budget = spec.budget
         self._overheads_s: list[float] = []
-        """The seconds that each random run took beyond what was expected."""
+        """The seconds that each live run took beyond what was expected."""
         self._slowest_s = [0.0] * len(spec.matrix)
-        """The duration in seconds of the slowest run of each matrix so far."""
+        """The duration in seconds of the slowest run of each matrix that is not random."""
         self._rates = RateLimits()
         self._impacts: dict[str, Impact] = defaultdict(Impact)
 
@@ -37,9 +37,12 @@ class Estimates:
 
         if result.is_overloaded:
             self._rates.record_overload(task)  # The next run will not take as long as this one.
-        elif task.is_random:
-            self._overheads_s.append(result.seconds - task.expected_seconds)
-        else:
+            return
+        if task.live:
+            # A run of 300 s that was cut short, or that failed after 10 s, does not show that the
+            # next one will take less than its time under load.
+            self._overheads_s.append(max(result.seconds - task.expected_seconds, -LIVE_OVERHEAD_S))
+        if not task.is_random:
             self._slowest_s[task.matrix] = max(self._slowest_s[task.matrix], result.seconds)
 
     def impact_for(self, task: Task) -> Impact:
@@ -66,10 +69,9 @@ class Estimates:
         match job:
             case ShrinkJob():
                 return min(self._budget.shrink_s, _SHRINK_USEFUL_MIN_S)
-            case RunJob(task=task) | RerunJob(task=task) if task.is_random:
-                return task.expected_seconds + median_high(self._overheads_s or [0.0])
             case RunJob(task=task) | RerunJob(task=task) if task.live:
-                return max(task.expected_seconds, self._slowest_s[task.matrix])
+                usual_s = task.expected_seconds + median_high(self._overheads_s or [0.0])
+                return max(usual_s, self._slowest_s[task.matrix])
             case RunJob(task=task) | RerunJob(task=task):
                 return self._slowest_s[task.matrix] or task.expected_seconds
             case CanaryJob():

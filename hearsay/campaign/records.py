@@ -54,9 +54,6 @@ TOLERATED: Final = "inconclusive (tolerated)"
 KNOWN: Final = "known"
 """The verdict of an invalid run, whose signatures are all known, and whose checks all ended."""
 
-EVERY_WAY_OF_LOSS: Final = "every way of losing the leader"
-"""One of the ``TaskResult.goals``; a run misses it only if the campaign runs out of time."""
-
 
 class EndReason(Enum):
     """Why a campaign has ended."""

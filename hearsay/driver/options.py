@@ -10,16 +10,23 @@ from hearsay.base.units import SECOND, Nanos
 from hearsay.checker.liveness.guarantee import Guarantee
 from hearsay.histories.cluster.roles import Roles
 from hearsay.histories.history import History
-from hearsay.histories.op import FOREVER
 from hearsay.system_under_test.interface.system import System
 
 RECOVERY_MAX: Final = Nanos(round(System.recovery_timeout_s * SECOND))
 FINAL_MAX: Final = Nanos(20 * SECOND)
 """A round of the final reads ends if it has shown nothing new for this long; a guess."""
 MAIN_PHASE_MIN_NS: Final = 10 * SECOND
-"""A ``cutoff`` leaves the main phase this long, so that the run can test something; a guess."""
+"""A campaign's ``Cutoff`` leaves the main phase this long, so that the run tests something."""
 FAILOVER_TIME_NS: Final = 12 * SECOND
 """The default of ``--failover-time``.  The planned lengths of random faults are meant for it."""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Cutoff:
+    """A run is cut short ``at`` this time of its clock, but not before it has had a main phase."""
+
+    at: Nanos
+    main_phase_min_ns: int = MAIN_PHASE_MIN_NS
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -31,7 +38,7 @@ class DriverOptions:
         node_count: The number of nodes. Worker w first contacts node ``w % node_count``.
         role_sizes: The number of nodes of each role, if the system has roles.
         time_limit: Length of the main phase.
-        cutoff: The time of the driver's clock at which the run's campaign is out of time.
+        cutoff: When the run's campaign is out of time, if it has a limit.
         operation_timeout: Limit for one call; a little more than the client's own time-out, which
             gives a more specific reason.
         recovery_max: Limit from healing until the system serves, and all nodes agree.
@@ -56,7 +63,7 @@ class DriverOptions:
     node_count: int
     role_sizes: tuple[int, ...] = ()
     time_limit: Nanos
-    cutoff: Nanos = FOREVER
+    cutoff: Cutoff | None = None
     operation_timeout: Nanos
     recovery_max: Nanos = RECOVERY_MAX
     final_pause: Nanos = Nanos(0)  # noqa: RUF009  The default is an immutable int.

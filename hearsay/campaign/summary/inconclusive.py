@@ -8,7 +8,6 @@ from dataclasses import dataclass
 from typing import Final
 
 from hearsay.campaign.records import (
-    EVERY_WAY_OF_LOSS,
     KNOWN,
     NO_EFFECT,
     TOLERATED,
@@ -250,7 +249,7 @@ def _missed_goals(tasks: Sequence[Task], results: CampaignResults) -> Iterator[I
         if count:
             continue
         headline = f"no run tested {goal}"
-        if goal == EVERY_WAY_OF_LOSS:
+        if any(result.is_cut_short and goal in result.goals for result in results.by_task.values()):
             advice = "give the campaign more time"
         else:
             advice = (

@@ -146,6 +146,7 @@ class Summary(Struct, frozen=True, kw_only=True):
         verdict: That of the worst run; ``KNOWN`` in place of "valid" if a known failure showed.
         tasks: The number of planned runs; of extra ones, only those that were made.
         left_out: The combinations of options that got no run, each with the number of its matrix.
+        unfinished: The numbers of the tasks that were under way when it ended.
         counts: The number of runs for each verdict.
         impacts: What the faults did, in the "live" and in the "simulated" runs.
         calls: The number of successful calls in the runs that were checked.
@@ -171,6 +172,7 @@ class Summary(Struct, frozen=True, kw_only=True):
     exit_code: int
     tasks: int
     left_out: tuple[str, ...] = ()
+    unfinished: tuple[int, ...] = ()
     counts: dict[str, int]
     impacts: dict[str, Impact] = {}
     calls: int = 0
@@ -225,6 +227,7 @@ def summarize(
     ended: str,
     seconds: float,
     tests: Mapping[int, str] | None = None,
+    unfinished: Iterable[int] = (),
 ) -> Summary:
     """Return the summary of a campaign that has ended or was interrupted.
 
@@ -257,6 +260,7 @@ def summarize(
         left_out=tuple(
             f"matrix {task.matrix + 1}: {task.user_options}" for task in _left_out(tasks, results)
         ),
+        unfinished=tuple(sorted(unfinished)),
         counts=counts,
         impacts=_impacts_by_mode(tasks, runs),
         calls=sum(result.calls for result in runs if result.is_conclusive),
@@ -331,6 +335,14 @@ def is_finished(path: Path) -> bool:
         return read_summary(path).ending is not EndReason.INTERRUPTED
     except BadInput:
         return False
+
+
+def unfinished_tasks(path: Path) -> set[int]:
+    """Return the tasks that were under way when the campaign in ``path`` was interrupted."""
+    try:
+        return set(read_summary(path).unfinished)
+    except BadInput:  # It is new, or was killed.
+        return set()
 
 
 def read_summary(path: Path) -> Summary:

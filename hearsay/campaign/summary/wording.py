@@ -338,7 +338,7 @@ def known_file_hint(summary: Summary) -> str:
 
 
 def describe_end_reason(summary: Summary) -> str:
-    left = f"{summary.tasks - summary.done:,}"
+    left = format_count(summary.tasks - summary.done, "run")
     match summary.ending:
         case EndReason.COMPLETE:
             seeded = f"The runs were generated from seed {summary.seed}."
@@ -346,13 +346,14 @@ def describe_end_reason(summary: Summary) -> str:
         case EndReason.BUDGET_SPENT:
             if summary.done == summary.tasks:
                 return "Time ran out before all failures were shrunk and replayed."
-            return f"Time ran out, so {left} of {summary.tasks:,} runs were not made."
+            # Fresh seeds would have filled any further time.
+            return f"Time ran out, so the campaign left out at least {left}."
         case EndReason.ENOUGH_FAILURES:
             if summary.seed is not None:  # Such runs only fill the time, so none is missing.
                 return "The campaign stopped early, because it had found enough failures."
-            return f"Enough runs had failed, so {left} of {summary.tasks:,} runs were not made."
+            return f"Enough runs had failed, so the campaign left out {left} of {summary.tasks:,}."
         case EndReason.INTERRUPTED:
-            rest = f" with {left} runs left" if summary.seed is None else ""
+            rest = f" with {left} left" if summary.seed is None else ""
             return (
                 f"The campaign was interrupted{rest}. To go on, repeat the command with --resume."
             )

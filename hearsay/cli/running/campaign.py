@@ -306,6 +306,7 @@ def _write_results(
         ended=utc_now().strftime("%Y-%m-%dT%H:%M:%SZ"),
         seconds=coordinator.elapsed_s,
         tests=write_tests(directory, store, coordinator.groups(), record.subject.repository),
+        unfinished=coordinator.unfinished,
     )
     directory.write(directory.markdown, markdown(summary).encode())
     directory.write(

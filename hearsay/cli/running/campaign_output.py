@@ -85,8 +85,8 @@ class CampaignProgress:
     def _explain_overtime(self, coordinator: Coordinator) -> None:
         if coordinator.has_runs_under_way:
             message = (
-                "The time is up, so the last runs are ending. One that is already failing goes on"
-                " until it has a verdict."
+                "The time is up; waiting for the runs under way. Live ones are cut short, unless"
+                " they are already failing, or have hardly begun."
             )
         elif coordinator.is_examining_failure:
             message = "The time is up, but a failed run is still being shrunk or repeated."

@@ -13,7 +13,7 @@ from hearsay.base.units import MS, SECOND, Nanos
 from hearsay.driver.effects import ExpediteUndo, Inject, Undo
 from hearsay.driver.faults.failover import FailoverTracker
 from hearsay.driver.faults.fault_queue import Due, FaultQueue, FaultTime
-from hearsay.driver.faults.pacing import PacedStep, Pacer
+from hearsay.driver.faults.pacing import PROOF_MARGIN_NS, PacedStep, Pacer
 from hearsay.driver.faults.service import ProgressTracker, StallTracker
 from hearsay.driver.options import DriverOptions
 from hearsay.driver.outbox import Outbox
@@ -49,6 +49,7 @@ class FaultScheduler:
         self.injection_steps = 0
         self._planned = faults
         self._outbox = outbox
+        self._operation_timeout = options.operation_timeout
 
         guarantee = options.guarantee
         self.failover = FailoverTracker(
@@ -62,7 +63,7 @@ class FaultScheduler:
             self._pacer = Pacer(
                 faults, options, failover=self.failover, stalls=self._stalls, progress=self.progress
             )
-        self._follows_stalls = self._pacer is not None or options.cutoff < FOREVER
+        self._follows_stalls = self._pacer is not None or options.cutoff is not None
         """Other runs need not know about stalls, and save that work at every call."""
         # In a paced run the queue starts empty.  The pacer releases each of the planned faults into
         # it, with its actual time.
@@ -95,14 +96,17 @@ class FaultScheduler:
         """Return whether a paced run has tried reads or writes in vain for more than a moment."""
         return self.is_paced and self._stalls.is_stalled
 
-    def is_failing(self, *, since: Nanos) -> bool:
-        """Return whether the system must serve, and has yet to show that it does at ``since``."""
+    def awaits_service(self, since: Nanos, now: Nanos) -> bool:
+        """Return whether the system must serve after ``since``, and has not done so yet.
+
+        A stall is awaited only until it has lasted long enough to be proved.
+        """
         if not self._stalls.must_serve:
             return False
+        if (stall_end_ns := self._stalls.stall_end_ns(since - self.start)) is not None:
+            return now - self.start < stall_end_ns + self._operation_timeout + PROOF_MARGIN_NS
         # Just after a fault, all clients may wait at the lost node, so that no call has failed yet.
-        if self.is_injecting or not self.progress.has_enough_successes:
-            return True
-        return self._stalls.stall_end_ns(since - self.start) is not None
+        return self.is_injecting or not self.progress.has_enough_successes
 
     def begin(self, now: Nanos) -> None:
         """Count the times of the schedule from ``now``."""

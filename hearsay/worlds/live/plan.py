@@ -13,9 +13,8 @@ from hearsay.analysis.checker_choice.requested_checkers import apply_guarantee, 
 from hearsay.analysis.inspector import inspector_class
 from hearsay.base.errors import BadInput, BadOption, EnvironmentFailure
 from hearsay.base.operating_system import require_linux
-from hearsay.base.units import Nanos
 from hearsay.checker.interface.base import Checker
-from hearsay.histories.op import FOREVER
+from hearsay.driver.options import Cutoff
 from hearsay.histories.text.formatting import format_count
 from hearsay.nemesis.errors import MalformedSchedule
 from hearsay.nemesis.kinds.catalogue import Catalogue
@@ -78,7 +77,7 @@ class LivePlan(Plan):
     catalogue: Catalogue
     images: dict[str, Image] = dataclasses.field(default_factory=dict)
     original: MachineRecord | None = None
-    cutoff: Nanos = FOREVER
+    cutoff: Cutoff | None = None
 
 
 def live_options(seed: int, given: GivenOptions) -> RunOptions:

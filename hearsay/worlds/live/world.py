@@ -13,8 +13,13 @@ from typing import Any, Final
 
 from msgspec import structs
 
+from hearsay.base.units import Nanos
 from hearsay.base.wall_clock import RunClock
 from hearsay.base.web_proxy import exempt_loopback
+from hearsay.driver.options import Cutoff
+from hearsay.histories.cluster.event import cut_short_after_ns
+from hearsay.histories.errors import HistoryError
+from hearsay.histories.journal.journal import read_journal
 from hearsay.options.options import GivenOptions, RunOptions
 from hearsay.options.user_objects import NO_OBJECTS, UserObjects
 from hearsay.planning.faults import describe_omitted_faults, options_for_schedule, read_run_schedule
@@ -58,7 +63,8 @@ class LiveWorld(World[LivePlan]):
         record = run.read_record()
         options = continuation or record.options
         if not options.deterministic:
-            return resolve(options, read_run_schedule(run, options))
+            plan = resolve(options, read_run_schedule(run, options))
+            return replace(plan, cutoff=_cutoff_of(run))
         machine = read_machine(run)
         if continuation is not None:  # A continuation goes on where Ctrl-C has ended the original.
             machine = structs.replace(machine, interrupt_ns=None)
@@ -90,6 +96,15 @@ class LiveWorld(World[LivePlan]):
 
 
 LIVE: Final = LiveWorld()
+
+
+def _cutoff_of(run: RunDirectory) -> Cutoff | None:
+    """Return the cutoff that ends a replay where a campaign has ended ``run``, if one has."""
+    try:
+        length_ns = cut_short_after_ns(read_journal(run.journal).events)
+    except HistoryError:  # A run can be replayed without its journal.
+        return None
+    return None if length_ns is None else Cutoff(at=Nanos(0), main_phase_min_ns=length_ns)
 
 
 def _run_sync[T](coroutine: Coroutine[Any, Any, T]) -> T:

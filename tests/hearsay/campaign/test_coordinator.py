@@ -37,6 +37,7 @@ from hearsay.campaign.workers.jobs import (
     RunJob,
     ShrinkJob,
 )
+from hearsay.cli.running.campaign import _write_results
 from hearsay.options.options import RunOptions
 from hearsay.store.store import RunStore
 from tests.checker.verdicts.verdicts import valid
@@ -209,14 +210,14 @@ def test_a_campaign_that_somebody_conducts_is_left_to_them(file: Path) -> None:
 
 
 def test_no_run_begins_that_would_not_end_in_time(file: Path) -> None:
-    file.write_text(TEXT.replace("reruns = 2", "seconds = 16"))
+    file.write_text(TEXT.replace("reruns = 2", "seconds = 4"))
     directory, record = opened(file)
     workers = PretendingWorkers()
     with directory:
         coordinator = Coordinator(directory, record, workers, Nobody())
         assert coordinator.run() is EndReason.BUDGET_SPENT
     live = [item for item in workers.did if isinstance(item, RunJob) and item.task.live]
-    assert len(live) == 1, "a live run takes more than 16 s, so only the required one is made"
+    assert len(live) == 1, "a live run takes more than 4 s, so only the required one is made"
     assert len(numbers(workers.did)) == 9
 
 
@@ -433,7 +434,7 @@ def summary_of(
                 yield item, replace(task_result(item.task.number, verdict), **fields)
 
     file.write_text(f'canary = "none"\n[budget]\nseconds = {budget_s}\n{matrices}')
-    directory, record = opened(file)
+    directory, record = opened(file, resume=False)
     with directory:
         coordinator = Coordinator(directory, record, Workers(), Nobody())
         ending = coordinator.run()
@@ -459,6 +460,33 @@ def test_a_campaign_without_time_makes_one_run_and_lists_what_it_left_out(
 
     with_time = summary_of(file, matrices, budget_s=1000)
     assert (with_time.done, with_time.ending, with_time.left_out) == (6, EndReason.COMPLETE, ())
+
+
+def test_a_run_shows_how_long_those_of_other_matrices_will_take(file: Path) -> None:
+    matrices = live_matrix("time = 4") + live_matrix("time = 5")
+    assert summary_of(file, matrices, budget_s=10, seconds=5.0).left_out == ()
+    assert summary_of(file, matrices, budget_s=10, seconds=9.5).left_out != ()
+
+
+def test_a_resumed_campaign_repeats_an_interrupted_run_however_late_it_is(
+    file: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    def interrupts(job: Job) -> None:
+        if numbers([job]) == [9]:
+            raise KeyboardInterrupt
+
+    file.write_text(TEXT.replace("reruns = 2", "seconds = 100\ngroups = 0\nreruns = 0"))
+    directory, record = opened(file)
+    with directory:
+        first = Coordinator(directory, record, PretendingWorkers(before=interrupts), Nobody())
+        _write_results(directory, file.parent / "runs", record, first, first.run())
+
+    monkeypatch.setattr(Coordinator, "elapsed_s", 99.9)
+    workers = PretendingWorkers()
+    directory, record = opened(file)
+    with directory:
+        Coordinator(directory, record, workers, Nobody()).run()
+    assert numbers(workers.did) == [9]
 
 
 @pytest.mark.parametrize(("budget_s", "code"), [(1, 3), (1000, 0)])
