@@ -78,11 +78,12 @@ def check_gaps(
             own = _reading_that_confirms(gap, poll, polls)
             if own is None or _compaction_may_explain(gap, poll, logs):
                 continue
-            other = _reading_that_fills(gap, poll, logs)
+            before, after = gap
+            (end,) = slice_log(own.log, after, after + 1)
+            other = _reading_that_fills(before, end, poll, logs)
             if other is None:
                 continue
 
-            before, after = gap
             missing = slice_log(other.log, before + 1, after)[0]
             witness = own.witness(before, after + 1)
             violations.report(
@@ -151,13 +152,18 @@ def _compaction_may_explain(
 
 
 def _reading_that_fills(
-    gap: IndexGap, seen: LogPoll, logs: Mapping[str, Sequence[LogPoll]]
+    before: int, end: LogEntry, seen: LogPoll, logs: Mapping[str, Sequence[LogPoll]]
 ) -> _Reading | None:
-    """Return the log of another node that has both ends of ``gap``, and entries between them."""
-    before, after = gap
+    """Return the log of another node that has the ``end`` of a gap, and entries within that gap.
+
+    The same index is not enough.  In an oplog, indexes are times: a deposed leader may have the
+    entries 4 to 8 of term 3, while its successor goes from 4 straight to an entry 8 of term 4.
+    """
     for reading in _readings_until(seen, logs):
-        spanned = slice_log(reading.log, before, after + 1)
-        if reading.poll.node != seen.node and len(spanned) > 2 and spanned[-1].index == after:
+        spanned = slice_log(reading.log, before, end.index + 1)
+        if reading.poll.node == seen.node or len(spanned) <= 2:
+            continue
+        if (spanned[-1].index, spanned[-1].term) == (end.index, end.term):
             return reading
     return None
 

@@ -88,6 +88,7 @@ def test_the_nodes_are_not_blamed_once_the_method_is() -> None:
         pytest.param([WHOLE] * 3, [WHOLE, *["1/1 4/1 5/1"] * 2], False, id="its own compaction"),
         pytest.param([WHOLE] * 3, ["1/1 4/1", "1/1 2/1 3/1", "1/1 2/1 3/1"], False, id="filled"),
         pytest.param(["1/1 2/1 3/1"] * 2, ["1/1 4/1"] * 2, False, id="no other log has its end"),
+        pytest.param([WHOLE] * 2, ["1/1 2/1 5/2"] * 2, False, id="its end is of another term"),
         pytest.param(["", WHOLE], ["1/1 4/1"] * 2, True, id="an empty log is not compacted"),
         pytest.param(["1/1 4/1"] * 2, ["1/1 4/1"] * 2, False, id="indexes that leap"),
     ],
