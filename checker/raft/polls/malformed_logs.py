@@ -15,8 +15,7 @@ systems have gaps by nature; a *hole* is a gap that is not natural for its syste
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping, Sequence
-from itertools import pairwise
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from typing import Final, NamedTuple
 
 from hearsay.checker.raft.polls.polled_logs import IndexGap, index_gaps, labelled_log
@@ -74,17 +73,25 @@ def check_gaps(
 ) -> None:
     """Report the ``holes`` that neither compaction nor a torn reading explains."""
     for node, polls in logs.items():
-        for poll, gap in _holes_never_filled(polls, holes):
+        once_had = {(entry.index, entry.term) for poll in polls for entry in poll.added}
+        own_holes = [(poll, gap) for poll in polls for gap in index_gaps(poll) if gap in holes]
+        for poll, gap in own_holes:
             own = _reading_that_confirms(gap, poll, polls)
             if own is None or _compaction_may_explain(gap, poll, logs):
                 continue
             before, after = gap
             (end,) = slice_log(own.log, after, after + 1)
-            other = _reading_that_fills(before, end, poll, logs)
+            other = _reading_that_fills(before, end, _readings(logs, except_node=node))
             if other is None:
                 continue
 
-            missing = slice_log(other.log, before + 1, after)[0]
+            # A node that is killed while it compacts its own log may leave a hole, and has skipped
+            # nothing.  But entries of a dead branch, which it had to truncate, are no excuse.
+            lacking = slice_log(other.log, before + 1, after)
+            if any((entry.index, entry.term) in once_had for entry in lacking):
+                continue
+
+            missing = lacking[0]
             witness = own.witness(before, after + 1)
             violations.report(
                 Invariant.LOG_MATCHING,
@@ -101,19 +108,6 @@ def check_gaps(
                 ),
             )
             break  # One gap is enough for a node, and each takes a pass over all logs.
-
-
-def _holes_never_filled(
-    polls: Sequence[LogPoll], holes: set[IndexGap]
-) -> Iterator[tuple[LogPoll, IndexGap]]:
-    """Yield the ``holes`` of one node, except those at which it once had entries.
-
-    A node that is killed while it compacts its own log may leave a hole, and has skipped nothing.
-    """
-    indexes = sorted({entry.index for poll in polls for entry in poll.added})
-    neighbours = set(pairwise(indexes))
-    for poll in polls:
-        yield from ((poll, gap) for gap in index_gaps(poll) if gap in holes and gap in neighbours)
 
 
 def _reading_that_confirms(
@@ -151,19 +145,21 @@ def _compaction_may_explain(
     )
 
 
-def _reading_that_fills(
-    before: int, end: LogEntry, seen: LogPoll, logs: Mapping[str, Sequence[LogPoll]]
-) -> _Reading | None:
-    """Return the log of another node that has the ``end`` of a gap, and entries within that gap.
+def _reading_that_fills(before: int, end: LogEntry, others: Iterable[_Reading]) -> _Reading | None:
+    """Return a log among ``others`` that has the ``end`` of a gap, and entries within that gap.
 
     The same index is not enough.  In an oplog, indexes are times: a deposed leader may have the
     entries 4 to 8 of term 3, while its successor goes from 4 straight to an entry 8 of term 4.
+
+    Nor is one reading enough.  If that deposed leader rolls back while it is read, it seems to have
+    its own entries 5 to 7, and then the new entry 8.
     """
-    for reading in _readings_until(seen, logs):
-        spanned = slice_log(reading.log, before, end.index + 1)
-        if reading.poll.node == seen.node or len(spanned) <= 2:
+    for reading in others:
+        start, stop = reading.poll.kept
+        read_twice = slice_log(reading.log, max(start, before + 1), min(stop, end.index + 1))
+        if len(read_twice) < 2:
             continue
-        if (spanned[-1].index, spanned[-1].term) == (end.index, end.term):
+        if (read_twice[-1].index, read_twice[-1].term) == (end.index, end.term):
             return reading
     return None
 

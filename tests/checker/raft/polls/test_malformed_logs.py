@@ -58,13 +58,13 @@ def test_a_disordered_log_is_reported_even_if_no_other_has_its_entries() -> None
 
 
 def test_the_first_gap_that_nothing_explains_is_reported() -> None:
-    polls = Polls().show("n0", log="1/1 5/1 6/1 7/1 8/1 9/1 10/1", times=1)
+    polls = Polls().show("n0", log="1/1 5/1 6/1 7/1 8/1 9/1 10/1", times=2)
     polls.show("n1", log="1/1 5/1 6/1 9/1", times=1).show("n1", log="1/1 5/1 6/1", times=1)
     polls.show("n2", log="1/1 3/1 5/1 6/1 8/1 9/1", times=2)
     assert list(describe(polls.verdict()))[:2] == [
         "n0 and n2 both had an entry 8, but n2 lacked entry 7 before it",
-        "    blames n2; n0 at 0.100 s: had the entries 6 7 8 in a row"
-        " | n2 at 0.500 s: had the entries 6 8 in a row",
+        "    blames n2; n0 at 0.200 s: had the entries 6 7 8 in a row"
+        " | n2 at 0.600 s: had the entries 6 8 in a row",
     ]
 
 
@@ -89,8 +89,20 @@ def test_the_nodes_are_not_blamed_once_the_method_is() -> None:
         pytest.param([WHOLE] * 3, ["1/1 4/1", "1/1 2/1 3/1", "1/1 2/1 3/1"], False, id="filled"),
         pytest.param(["1/1 2/1 3/1"] * 2, ["1/1 4/1"] * 2, False, id="no other log has its end"),
         pytest.param([WHOLE] * 2, ["1/1 2/1 5/2"] * 2, False, id="its end is of another term"),
-        pytest.param(["", WHOLE], ["1/1 4/1"] * 2, True, id="an empty log is not compacted"),
+        pytest.param(["", WHOLE, WHOLE], ["1/1 4/1"] * 3, True, id="an empty log is not compacted"),
         pytest.param(["1/1 4/1"] * 2, ["1/1 4/1"] * 2, False, id="indexes that leap"),
+        pytest.param(
+            ["1/1 2/1 3/1", "1/1 2/1 3/1 4/2", "1/1 4/2"],
+            ["1/1 4/2"] * 3,
+            False,
+            id="the other log was read during its rollback",
+        ),
+        pytest.param(
+            ["1/1 2/2 3/2"] * 3,
+            ["1/1 2/1", *["1/1 3/2"] * 2],
+            True,
+            id="it once had that index on a dead branch",
+        ),
     ],
 )
 def test_a_gap_is_a_violation_unless_something_explains_it(
