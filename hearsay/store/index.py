@@ -302,10 +302,12 @@ class RunIndex:
 
 
 def _connect(root: Path) -> sqlite3.Connection:
-    """Open the index's SQLite file, recreating it if damaged; if read-only, index in memory."""
+    """Open the index's SQLite file, recreating it if damaged; if that fails, index in memory."""
     path = root / FILE_NAME
     may_write = os.access(root, os.W_OK) and (not path.exists() or os.access(path, os.W_OK))
-    if may_write and not path.is_symlink():
+    # SQLite would play back a journal that it finds, and that may have come with a download.
+    has_journal = os.path.lexists(f"{path}-journal")
+    if may_write and not has_journal and not path.is_symlink():
         for attempt in (1, 2):
             try:
                 return _ensure_schema(

@@ -213,6 +213,14 @@ def test_a_read_only_store_is_listed_without_its_index(
     assert (store / FILE_NAME).read_bytes() == before
 
 
+def test_an_index_that_comes_with_a_journal_is_not_opened(store: Path) -> None:
+    search_runs(store)
+    stored(store, RunOptions(seed=5), valid())
+    (journal := store / f"{FILE_NAME}-journal").write_text("from a stranger")
+    assert seeds(store, RunFilter()) == [1, 2, 3, 4, 5]
+    assert journal.read_text() == "from a stranger"
+
+
 def test_a_broken_run_is_one_row_and_breaks_no_other(store: Path) -> None:
     (run,) = search_runs(store, RunFilter(verdict="valid"))
     (store / run.name / "run.json").write_text("{")
