@@ -273,9 +273,13 @@ class Etcd(Replicated, Reconfigurable):
     workloads: Sequence[Any] = (*STEP_WORKLOADS, "watch", "lock", "kafka")
     ports = ("client", "peer")
     files = Files(targets=("data/member/wal/*.wal",))
-    # A node that was just removed panics if it is asked for its status; it would exit anyway.
-    # https://github.com/etcd-io/etcd/issues/21966
-    logs = Logs(alarms=("panic: (?!failed to find local ID)", "data corruption"))
+    logs = Logs(
+        # A node that was just removed panics if it is asked for its status; it would exit anyway.
+        # https://github.com/etcd-io/etcd/issues/21966
+        alarms=("panic: (?!failed to find local ID)", "data corruption"),
+        # If the first block of its log is zeroed, a node has lost its ID, and refuses to start.
+        damage_errors=("panic: cannot use none as id",),
+    )
     defaults = Defaults(
         options={name: {"deletes-percent": 20} for name in ("register", "cas-register")}
     )

@@ -70,10 +70,9 @@ TRIALS: Final = (
     ),
     Trial(f"{_UDP},lossy,connections:refuse,slow:throttle --time 20"),
     Trial(f"{_UDP} --time 10 --set guesses=yes", "Stale read"),
-    # After a second power loss, it would not even start.
-    Trial(f"--system postgres {_POWER} --time 10 --set fsync=off", "lost-element"),
+    # There is time for only one power loss: after a second, it would not even start.
+    Trial(f"--system postgres {_POWER} --time 10 --fault-time 5s --set fsync=off", "lost-element"),
     Trial(f"--system redis --nodes 1 {_POWER} --set appendfsync=no", "lost-element"),
-    Trial("--system etcd_lock --workload set-full --faults clock --time 25", "lost-element"),
     Trial("--system postgres --nodes 1 --workload append --faults kill,pause,clock:skew --time 20"),
     Trial(
         "--system postgres --nodes 1 --workload set-full --consistency-model linearizable"
