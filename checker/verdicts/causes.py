@@ -107,7 +107,7 @@ RULES: Final[Mapping[Cause, Rule]] = {
     Cause.LITTLE_TESTED: Rule(
         "A campaign tolerated too many runs, checked hardly any answers, or left out something"
         " that it was meant to test: live or simulated runs, a system, a failover, a version, or a"
-        " fault that you named."
+        " fault that you named for its runs."
     ),
     Cause.SELF_TEST_FAILED: Rule(
         "The checkers missed the bug that a campaign plants as a self-test."

@@ -186,7 +186,8 @@ def execute_campaign(
         changes=changed_lines(options.base) if has_built_in else None,
         earlier=earlier,
     )
-    if options.resume and not directory.records.exists():
+    has_begun = directory.records.exists() or directory.summary.exists()
+    if options.resume and not has_begun:
         console.print(
             "There is nothing to resume, so a new campaign begins: no interrupted campaign has the"
             " same files and code."

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from pathlib import Path
 
 import pytest
@@ -15,7 +16,7 @@ pytestmark = [pytest.mark.live, pytest.mark.deep]
 
 STORE = ROOT / "docs" / "store" / "system.py"
 CAMPAIGN = ("campaign", STORE, "--workload", "register", "--budget", "1s", "--seed", "1")
-PAUSE = '[[fault]]\nat = {}\nlasts = 0.2\nkind = "pause"\ntarget = ["n0"]\n'
+PAUSE = '[[fault]]\nat = {}\nlasts = {}\nkind = "pause"\ntarget = ["n0"]\n'
 
 
 def test_a_correct_system_passes_a_run_that_is_cut_short_and_so_does_its_replay(
@@ -34,9 +35,18 @@ def test_a_correct_system_passes_a_run_that_is_cut_short_and_so_does_its_replay(
     assert None not in lengths_ns
 
 
-@pytest.mark.parametrize(("second_s", "code"), [(3, 0), (100, 3)])
-def test_a_schedule_must_reach_its_last_fault(tmp_path: Path, second_s: int, code: int) -> None:
-    (tmp_path / "two.toml").write_text(PAUSE.format(1) + PAUSE.format(second_s))
+@pytest.mark.parametrize(("at_s", "lasts_s", "code"), [(3, 0.2, 0), (100, 0.2, 3), (8, 100, 3)])
+def test_a_schedule_must_get_through_its_last_fault(
+    tmp_path: Path, at_s: int, lasts_s: float, code: int
+) -> None:
+    (tmp_path / "two.toml").write_text(PAUSE.format(1, 0.2) + PAUSE.format(at_s, lasts_s))
     done = hearsay(*CAMPAIGN, "--schedule", "two.toml", "--time", "200", cwd=tmp_path)
     assert done.returncode == code, done
     assert ("no run tested all faults of two.toml" in done.stdout) == (code == 3)
+
+
+def test_each_named_kind_of_fault_must_be_reached(tmp_path: Path) -> None:
+    long_faults = ("--faults", "pause,kill", "--fault-time", "11s", "--time", "200")
+    done = hearsay(*CAMPAIGN, *long_faults, "--rate", "20", "--budget", "12s", cwd=tmp_path)
+    assert done.returncode == 3, done
+    assert re.search("no run tested (pause|kill) faults", done.stdout)
