@@ -46,7 +46,7 @@ def postgres_archive() -> Path:
     root = CACHE / "postgres"
     if not (archive := root.with_suffix(".tar")).exists():
         servers.environment_for("postgres")
-        programs = Path(find_program("postgres", package="postgresql")).parent
+        programs = Path(find_program("postgres", package="postgresql")).resolve().parent
         shared = ("/usr/share/postgresql", "/usr/share/zoneinfo", "/etc/passwd")
         images.add_files(root, programs.parent, *shared, "/bin/sh", "/bin/rm")
         (root / "run/postgresql").mkdir(parents=True)

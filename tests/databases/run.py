@@ -140,7 +140,7 @@ TRIALS: Final = (
     Trial("--system redis --nodes 1 --workload set-full --faults disk:full --time 10"),
     Trial(f"{_IMAGES}:Example --nodes 3 --faults partition,power,disk,clock,pause"),
     Trial(f"{_IMAGES}:Example --nodes 3 --network hosts --faults partition,kill --time 15"),
-    Trial(f"{_IMAGES}:Example --nodes 1 --faults power --time 10 --set fsync=no", "Stale read"),
+    Trial(f"{_IMAGES}:Example --nodes 1 --faults power --time 10 --set fsync=no", "Lost write"),
     Trial(f"{_IMAGES}:EtcdUpgrade --nodes 3 --faults upgrade:forward,partition"),
     Trial(f"{_IMAGES}:EtcdUpgrade --nodes 3 --faults upgrade:back,partition --time 40"),
     Trial(f"{_IMAGES}:PostgresImage {_POWER}"),

@@ -70,7 +70,7 @@ def test_no_run_is_left_half_checked_when_enough_have_failed(tmp_path: Path) -> 
     assert all(run.verdict.exists() for run in runs)
     assert (f" of {len(runs)} runs" if len(runs) > 1 else "the only run") in done.stdout
     assert "Diagnosis" in done.stdout, "the proof of the first failure is shown"
-    assert "Enough runs had failed, so 99,99" in done.stdout
+    assert f"had failed, so the campaign left out {100_000 - len(runs):,} runs" in done.stdout
 
 
 @pytest.mark.full
