@@ -302,11 +302,11 @@ class RunIndex:
 
 
 def _connect(root: Path) -> sqlite3.Connection:
-    """Open the index's SQLite file, recreating it if damaged; if that fails, index in memory."""
+    """Open the index's SQLite file, recreating it if damaged; if unusable, index in memory."""
     path = root / FILE_NAME
     may_write = os.access(root, os.W_OK) and (not path.exists() or os.access(path, os.W_OK))
-    # SQLite would play back a journal that it finds, and that may have come with a download.
-    has_journal = os.path.lexists(f"{path}-journal")
+    # SQLite would use a journal or a log that it finds, and that may have come with a download.
+    has_journal = any(root.glob(f"{FILE_NAME}-*"))
     if may_write and not has_journal and not path.is_symlink():
         for attempt in (1, 2):
             try:

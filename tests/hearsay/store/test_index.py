@@ -213,10 +213,11 @@ def test_a_read_only_store_is_listed_without_its_index(
     assert (store / FILE_NAME).read_bytes() == before
 
 
-def test_an_index_that_comes_with_a_journal_is_not_opened(store: Path) -> None:
+@pytest.mark.parametrize("suffix", ["journal", "wal"])
+def test_an_index_that_comes_with_a_journal_is_not_opened(store: Path, suffix: str) -> None:
     search_runs(store)
     stored(store, RunOptions(seed=5), valid())
-    (journal := store / f"{FILE_NAME}-journal").write_text("from a stranger")
+    (journal := store / f"{FILE_NAME}-{suffix}").write_text("from a stranger")
     assert seeds(store, RunFilter()) == [1, 2, 3, 4, 5]
     assert journal.read_text() == "from a stranger"
 
