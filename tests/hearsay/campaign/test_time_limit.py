@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import re
 from pathlib import Path
 
 import pytest
@@ -17,6 +16,7 @@ pytestmark = [pytest.mark.live, pytest.mark.deep]
 STORE = ROOT / "docs" / "store" / "system.py"
 CAMPAIGN = ("campaign", STORE, "--workload", "register", "--budget", "1s", "--seed", "1")
 PAUSE = '[[fault]]\nat = {}\nlasts = {}\nkind = "pause"\ntarget = ["n0"]\n'
+WAITING = 'when = {{event = "log", pattern = "never", within = {}}}\n'
 
 
 def test_a_correct_system_passes_a_run_that_is_cut_short_and_so_does_its_replay(
@@ -35,18 +35,29 @@ def test_a_correct_system_passes_a_run_that_is_cut_short_and_so_does_its_replay(
     assert None not in lengths_ns
 
 
-@pytest.mark.parametrize(("at_s", "lasts_s", "code"), [(3, 0.2, 0), (100, 0.2, 3), (8, 100, 3)])
-def test_a_schedule_must_get_through_its_last_fault(
-    tmp_path: Path, at_s: int, lasts_s: float, code: int
-) -> None:
-    (tmp_path / "two.toml").write_text(PAUSE.format(1, 0.2) + PAUSE.format(at_s, lasts_s))
-    done = hearsay(*CAMPAIGN, "--schedule", "two.toml", "--time", "200", cwd=tmp_path)
+@pytest.mark.parametrize(
+    ("faults", "code"),
+    [
+        pytest.param(PAUSE.format(3, 0.2), 0, id="over"),
+        pytest.param(PAUSE.format(100, 0.2), 3, id="not begun"),
+        pytest.param(PAUSE.format(8, 100), 3, id="healed early"),
+        pytest.param(PAUSE.format(2, 0.2) + WAITING.format(1), 0, id="given up"),
+        pytest.param(PAUSE.format(2, 0.2) + WAITING.format(99) + PAUSE.format(3, 0.2), 3, id="due"),
+    ],
+)
+def test_a_schedule_must_get_through_all_its_faults(tmp_path: Path, faults: str, code: int) -> None:
+    (tmp_path / "mine.toml").write_text(PAUSE.format(1, 0.2) + faults)
+    done = hearsay(*CAMPAIGN, "--schedule", "mine.toml", "--time", "200", cwd=tmp_path)
     assert done.returncode == code, done
-    assert ("no run tested all faults of two.toml" in done.stdout) == (code == 3)
+    assert ("no run tested all faults of mine.toml" in done.stdout) == (code == 3)
 
 
-def test_each_named_kind_of_fault_must_be_reached(tmp_path: Path) -> None:
-    long_faults = ("--faults", "pause,kill", "--fault-time", "11s", "--time", "200")
-    done = hearsay(*CAMPAIGN, *long_faults, "--rate", "20", "--budget", "12s", cwd=tmp_path)
+@pytest.mark.parametrize("faults", ["pause,kill", "kill:once,kill:terminate"])
+def test_each_named_fault_must_be_reached(tmp_path: Path, faults: str) -> None:
+    assert hearsay("init", cwd=tmp_path).returncode == 0  # Unlike STORE, that one survives a kill.
+    # With this seed, kill:once comes before kill:terminate.
+    campaign = ("campaign", "system.py", "--budget", "12s", "--seed", "2", "--rate", "20")
+    long_faults = ("--faults", faults, "--fault-time", "11s", "--time", "200")
+    done = hearsay(*campaign, *long_faults, cwd=tmp_path)
     assert done.returncode == 3, done
-    assert re.search("no run tested (pause|kill) faults", done.stdout)
+    assert any(f"no run tested {name} faults" in done.stdout for name in faults.split(","))
