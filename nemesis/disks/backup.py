@@ -8,9 +8,13 @@ from collections.abc import Collection
 from contextlib import suppress
 from dataclasses import dataclass
 from pathlib import Path
+from typing import Final
 
 from hearsay.base import mounts
 from hearsay.base.errors import EnvironmentFailure
+
+CHUNK_BYTES: Final = 1 << 16
+"""The bytes that are read at a time; a guess."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -115,7 +119,9 @@ class Backup:
         reverted = self._revert_overwrites()
         # Reverting is not enough if data were taken away, or if an overwrite cannot be reverted
         # because the node has changed those bytes or their file.
-        needs_copy = self._copy.exists() and (self._only_copy_can_repair or not all(reverted))
+        needs_copy = self._copy.exists() and (
+            self._only_copy_can_repair or not all(reverted) or self._has_node_dropped_data()
+        )
         if needs_copy:
             if self._copy_may_be_outdated:
                 self._has_lasting_damage = True
@@ -135,6 +141,19 @@ class Backup:
             overwrite.path in own and overwrite.revert() for overwrite in reversed(self._overwrites)
         ]
 
+    def _has_node_dropped_data(self) -> bool:
+        """Return whether a file is gone, or holds less than it did before the damage.
+
+        etcd takes a zeroed block for the end of its log, erases all that follows, and only then
+        refuses to start.  With just that block put back, it would crash, and be blamed for that.
+        """
+        for before in unshared_files(self._copy):
+            now = self._directory / before.relative_to(self._copy)
+            size = content_size(now) if now.is_file() else 0
+            if size < content_size(before):
+                return True
+        return False
+
     def _drop_copy(self) -> None:
         self._only_copy_can_repair = self._copy_may_be_outdated = False
         mounts.remove_tree(self._copy)
@@ -144,3 +163,16 @@ def unshared_files(directory: Path) -> set[Path]:
     """Return the regular files below ``directory`` that have no other name, and are not mounted."""
     found = mounts.walk(directory).items()
     return {path for path, status in found if stat.S_ISREG(status.st_mode) and status.st_nlink == 1}
+
+
+def content_size(path: Path) -> int:
+    """Return the size of a file without the zeros at its end; 0 if it is gone."""
+    with suppress(FileNotFoundError), path.open("rb") as file:
+        end = file.seek(0, 2)
+        while end:
+            start = max(0, end - CHUNK_BYTES)
+            file.seek(start)
+            if content := file.read(end - start).rstrip(b"\0"):
+                return start + len(content)
+            end = start
+    return 0

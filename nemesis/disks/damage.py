@@ -17,15 +17,19 @@ from pathlib import Path
 from typing import Final
 
 from hearsay.base.globs import matches, recursive_glob
-from hearsay.nemesis.disks.backup import Backup, Overwrite, unshared_files
+from hearsay.nemesis.disks.backup import (
+    CHUNK_BYTES,
+    Backup,
+    Overwrite,
+    content_size,
+    unshared_files,
+)
 from hearsay.nemesis.evidence import Evidence
 from hearsay.system_under_test.interface.node_handle import HARNESS_FILES, SHARED_DIRECTORY
 
 BLOCK_BYTES: Final = 1 << 12
 """The bytes in a block of a disk."""
 # The sizes below are guesses.
-CHUNK_BYTES: Final = 1 << 16
-"""The bytes that are read at a time."""
 PROTECTED_TAIL_BYTES: Final = 1 << 14
 """Nothing is overwritten in this many bytes at the end of a file: it could pass for a torn write.
 
@@ -238,19 +242,6 @@ def _size(path: Path) -> int:
     except FileNotFoundError:
         return 0
     return status.st_size if stat.S_ISREG(status.st_mode) else 0
-
-
-def content_size(path: Path) -> int:
-    """Return the size of a file without the zeros at its end; 0 if it is gone."""
-    with suppress(FileNotFoundError), path.open("rb") as file:
-        end = file.seek(0, 2)
-        while end:
-            start = max(0, end - CHUNK_BYTES)
-            file.seek(start)
-            if content := file.read(end - start).rstrip(b"\0"):
-                return start + len(content)
-            end = start
-    return 0
 
 
 def _read(path: Path, start: int, stop: int) -> bytes:

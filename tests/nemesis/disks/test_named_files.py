@@ -8,7 +8,8 @@ from pathlib import Path
 
 import pytest
 
-from hearsay.nemesis.disks.damage import BLOCK_BYTES, PROTECTED_TAIL_BYTES, DataFiles, content_size
+from hearsay.nemesis.disks.backup import content_size
+from hearsay.nemesis.disks.damage import BLOCK_BYTES, PROTECTED_TAIL_BYTES, DataFiles
 from hearsay.system_under_test.interface.node_handle import LOG_FILE
 
 PATTERNS = ("wal/*.wal", "*.log")
@@ -177,6 +178,24 @@ def test_data_that_a_refusing_node_has_dropped_come_back(log: Path, node: Path) 
     log.write_bytes(b"")
     assert files.backup.repair()
     assert log.read_bytes() == TEXT * 100
+
+
+@pytest.mark.parametrize("dropped", ["the rest of the file", "the next file"])
+def test_data_that_a_node_has_dropped_behind_the_damage_come_back(
+    log: Path, node: Path, dropped: str
+) -> None:
+    log.write_bytes(TEXT * 100)
+    (later := log.with_name("later")).write_bytes(TEXT)
+    files = DataFiles(node, PATTERNS)
+    files.zero_block(random.Random(1), "wal/0.wal")
+    if dropped == "the next file":
+        later.unlink()
+    else:
+        log.write_bytes(bytes(len(TEXT) * 100))
+
+    assert files.backup.repair()
+    assert (log.read_bytes(), later.read_bytes()) == (TEXT * 100, TEXT)
+    assert not files.backup.is_damaged
 
 
 def test_mending_keeps_what_the_node_has_written_since(log: Path, node: Path) -> None:
