@@ -14,7 +14,6 @@ import (
 	"strconv"
 	"strings"
 	"sync"
-	"sync/atomic"
 	"time"
 
 	"github.com/hashicorp/raft"
@@ -103,17 +102,32 @@ func handle(node *raft.Raft, log raft.LogStore, state *store, command request) a
 	return answer{"value": future.Response()}
 }
 
-// barrierTerm is a term in which this node has led, and has applied all entries of earlier terms.
-var barrierTerm atomic.Value
+// barrier has a term in which this node has led, and has applied all entries of earlier terms.
+var barrier struct {
+	sync.Mutex
+	term string
+}
+
+// awaitBarrier appends one entry in each term.  If every waiting read appended its own, the final
+// reads of a run would act as writes, and could free a follower that is stuck.
+func awaitBarrier(node *raft.Raft, term string) error {
+	barrier.Lock()
+	defer barrier.Unlock()
+	if barrier.term == term {
+		return nil
+	}
+	if err := node.Barrier(0).Error(); err != nil {
+		return err
+	}
+	barrier.term = term
+	return nil
+}
 
 // read answers without a log entry, once a majority has confirmed that this node still leads.
 func read(node *raft.Raft, log raft.LogStore, state *store, key string) answer {
 	term := node.Stats()["term"]
-	if barrierTerm.Load() != term {
-		if err := node.Barrier(0).Error(); err != nil {
-			return failure(err)
-		}
-		barrierTerm.Store(term)
+	if err := awaitBarrier(node, term); err != nil {
+		return failure(err)
 	}
 	if node.VerifyLeader().Error() != nil || node.Stats()["term"] != term {
 		return failure(raft.ErrNotLeader)
