@@ -7,6 +7,7 @@ import subprocess
 from collections.abc import Collection
 from contextlib import suppress
 from dataclasses import dataclass
+from itertools import count
 from pathlib import Path
 from typing import Final
 
@@ -142,15 +143,15 @@ class Backup:
         ]
 
     def _has_node_dropped_data(self) -> bool:
-        """Return whether a file is gone, or holds less than it did before the damage.
+        """Return whether a file lacks anything that it held before the damage.
 
         etcd takes a zeroed block for the end of its log, erases all that follows, and only then
         refuses to start.  With just that block put back, it would crash, and be blamed for that.
         """
         for before in unshared_files(self._copy):
             now = self._directory / before.relative_to(self._copy)
-            size = content_size(now) if now.is_file() else 0
-            if size < content_size(before):
+            differs_at = first_difference(before, now) if now.is_file() else 0
+            if differs_at is not None and differs_at < content_size(before):
                 return True
         return False
 
@@ -176,3 +177,13 @@ def content_size(path: Path) -> int:
                 return start + len(content)
             end = start
     return 0
+
+
+def first_difference(path: Path, other: Path) -> int | None:
+    """Return the first offset at which two files differ; ``None`` if they are equal."""
+    with path.open("rb") as one, other.open("rb") as two:
+        while (ours := one.read(CHUNK_BYTES)) == (theirs := two.read(CHUNK_BYTES)):
+            if not ours:
+                return None
+        same = next(at for at in count() if ours[at : at + 1] != theirs[at : at + 1])
+        return one.tell() - len(ours) + same

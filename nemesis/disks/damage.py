@@ -12,7 +12,6 @@ import shutil
 import stat
 from collections.abc import Callable, Mapping, Sequence
 from contextlib import suppress
-from itertools import count
 from pathlib import Path
 from typing import Final
 
@@ -22,6 +21,7 @@ from hearsay.nemesis.disks.backup import (
     Backup,
     Overwrite,
     content_size,
+    first_difference,
     unshared_files,
 )
 from hearsay.nemesis.evidence import Evidence
@@ -116,7 +116,7 @@ class DataFiles:
         """Put back those of ``copies`` whose files have changed since."""
         descriptions = []
         for path in filter(copies.__contains__, self.find(glob)):
-            if (offset := _first_difference(path, copies[path])) is not None:
+            if (offset := first_difference(path, copies[path])) is not None:
                 descriptions.append(
                     f"{self._describe(path)}, which differs from byte {offset:,} on"
                 )
@@ -257,13 +257,3 @@ def _first_nonzero_offset(path: Path, start: int, stop: int) -> int | None:
         if data := chunk.lstrip(b"\0"):
             return at + len(chunk) - len(data)
     return None
-
-
-def _first_difference(path: Path, other: Path) -> int | None:
-    """Return the first offset at which two files differ; ``None`` if they are equal."""
-    with path.open("rb") as one, other.open("rb") as two:
-        while (ours := one.read(CHUNK_BYTES)) == (theirs := two.read(CHUNK_BYTES)):
-            if not ours:
-                return None
-        same = next(at for at in count() if ours[at : at + 1] != theirs[at : at + 1])
-        return one.tell() - len(ours) + same

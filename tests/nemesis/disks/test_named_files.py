@@ -180,7 +180,7 @@ def test_data_that_a_refusing_node_has_dropped_come_back(log: Path, node: Path) 
     assert log.read_bytes() == TEXT * 100
 
 
-@pytest.mark.parametrize("dropped", ["the rest of the file", "the next file"])
+@pytest.mark.parametrize("dropped", ["the rest of the file", "the next file", "its content"])
 def test_data_that_a_node_has_dropped_behind_the_damage_come_back(
     log: Path, node: Path, dropped: str
 ) -> None:
@@ -190,6 +190,8 @@ def test_data_that_a_node_has_dropped_behind_the_damage_come_back(
     files.zero_block(random.Random(1), "wal/0.wal")
     if dropped == "the next file":
         later.unlink()
+    elif dropped == "its content":
+        later.write_bytes(b"\xff" * len(TEXT))
     else:
         log.write_bytes(bytes(len(TEXT) * 100))
 
