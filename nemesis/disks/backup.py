@@ -2,12 +2,12 @@
 
 from __future__ import annotations
 
+import hashlib
 import stat
 import subprocess
-from collections.abc import Collection
+from collections.abc import Collection, Mapping
 from contextlib import suppress
 from dataclasses import dataclass
-from itertools import count
 from pathlib import Path
 from typing import Final
 
@@ -19,42 +19,28 @@ CHUNK_BYTES: Final = 1 << 16
 
 
 @dataclass(frozen=True, slots=True)
-class Overwrite:
-    """Bytes of a file, from ``offset`` on, as they were and as damage has made them."""
+class _Undo:
+    """The ``original`` bytes of an overwrite, and what all files held right after it.
+
+    ``digests`` has, for each file, the size of its content and the digest of that many bytes.
+    """
 
     path: Path
     offset: int
     original: bytes
-    damaged: bytes
-
-    def apply(self) -> None:
-        self._write(self.damaged)
-
-    def revert(self) -> bool:
-        """Put the original back and return true, unless the node has changed these bytes."""
-        with suppress(OSError), self.path.open("rb") as file:
-            file.seek(self.offset)
-            if file.read(len(self.damaged)) == self.damaged:
-                self._write(self.original)
-                return True
-        return False
-
-    def _write(self, content: bytes) -> None:
-        with self.path.open("r+b") as file:
-            file.seek(self.offset)
-            file.write(content)
+    digests: Mapping[Path, tuple[int, bytes]]
 
 
 class Backup:
     """What one node's files held before they were damaged.
 
-    Bytes that were overwritten can be put back at any time, and nothing that the node has written
-    since is lost by that.  Other data come back only with a copy of the whole directory, which is
-    kept only until the node serves clients again.
+    There are two ways to repair them.  If bytes were overwritten, and the node has only added data
+    since, those bytes are put back, which loses nothing.  Otherwise it takes a copy of the whole
+    directory, which is kept only until the node serves clients again.
 
     Suppose that a fault flips a bit in the log of n0 (``overwrite``). If n0 refuses to start,
-    ``repair`` flips it back, and n0 is whole again. If n0 runs instead (``accept_damage``), the bit
-    can still be flipped back later. But n0 may have built on it, so it stays ``is_damaged``.
+    ``repair`` makes it whole again. If n0 runs instead (``accept_damage``), the bit may still be
+    flipped back later. But n0 may have built on it, so it stays ``is_damaged``.
 
     Attributes:
         is_damaged: False if the files hold no damage, and nothing that was made from it.
@@ -66,25 +52,25 @@ class Backup:
         self._directory = directory
         self._excluded = excluded
         self._copy = directory.with_name(f"{directory.name}.undamaged")
-        self._overwrites: list[Overwrite] = []
-        self._only_copy_can_repair = False
+        self._undo: _Undo | None = None
         self._copy_may_be_outdated = False
         self._has_lasting_damage = False
         """True if the files will never be as they would have been without damage."""
 
-    def overwrite(self, overwrite: Overwrite) -> None:
-        self._begin_damage()
-        overwrite.apply()
-        self._overwrites.append(overwrite)
+    def overwrite(self, path: Path, offset: int, content: bytes) -> None:
+        """Write ``content`` into a file at ``offset``; the node must be down."""
+        follows_other_damage = self._copy.exists()
+        self.prepare_for_damage()
+        sizes = {file: content_size(file) for file in self._node_files()}
+        original = _replace_bytes(path, offset, content)
+        if not follows_other_damage:
+            digests = {file: (size, _digest(file, size)) for file, size in sizes.items()}
+            self._undo = _Undo(path, offset, original, digests)
 
-    def prepare_for_loss(self) -> None:
-        """Prepare for damage that takes data away; the node must be down."""
-        self._begin_damage()
-        self._only_copy_can_repair = True
-
-    def _begin_damage(self) -> None:
-        """Mark the files as damaged, and copy the directory unless earlier damage has done so."""
+    def prepare_for_damage(self) -> None:
+        """Copy the directory, unless earlier damage has done so; the node must be down."""
         self.is_damaged = True
+        self._undo = None
         if self._copy.exists():
             return
         # Unlike shutil, cp keeps owners, holes, hard links and sockets.
@@ -97,7 +83,7 @@ class Backup:
         """Delete the node's files, and with them all their damage."""
         self._empty_directory()
         self._drop_copy()
-        self._overwrites.clear()
+        self._undo = None
         self.is_damaged = self._has_lasting_damage = False
 
     def _empty_directory(self) -> None:
@@ -116,47 +102,40 @@ class Backup:
         self._drop_copy()
 
     def repair(self) -> bool:
-        """Undo as much damage as is possible while the node is down; return whether any was."""
-        reverted = self._revert_overwrites()
-        # Reverting is not enough if data were taken away, or if an overwrite cannot be reverted
-        # because the node has changed those bytes or their file.
-        needs_copy = self._copy.exists() and (
-            self._only_copy_can_repair or not all(reverted) or self._has_node_dropped_data()
-        )
-        if needs_copy:
+        """Undo the latest damage while the node is down; return whether that was possible."""
+        if self._undo is not None and self._has_node_only_added_data(self._undo):
+            _replace_bytes(self._undo.path, self._undo.offset, self._undo.original)
+        elif self._copy.exists():
             if self._copy_may_be_outdated:
                 self._has_lasting_damage = True
             self._empty_directory()
             mounts.move_into(self._directory, self._copy)
-            self._revert_overwrites()  # Some overwrites may be older than the copy.
+        else:
+            return False
 
         self._drop_copy()
-        self._overwrites.clear()
+        self._undo = None
         self.is_damaged = self._has_lasting_damage
-        return needs_copy or any(reverted)
+        return True
 
-    def _revert_overwrites(self) -> list[bool]:
-        """Undo the overwrites, newest first; return for each whether that was still possible."""
-        own = unshared_files(self._directory)
-        return [
-            overwrite.path in own and overwrite.revert() for overwrite in reversed(self._overwrites)
-        ]
-
-    def _has_node_dropped_data(self) -> bool:
-        """Return whether a file lacks anything that it held before the damage.
+    def _has_node_only_added_data(self, undo: _Undo) -> bool:
+        """Return whether every file still holds all that it held after the overwrite.
 
         etcd takes a zeroed block for the end of its log, erases all that follows, and only then
         refuses to start.  With just that block put back, it would crash, and be blamed for that.
+        Another store would start with a log that looks whole, and be blamed for lost writes.
         """
-        for before in unshared_files(self._copy):
-            now = self._directory / before.relative_to(self._copy)
-            differs_at = first_difference(before, now) if now.is_file() else 0
-            if differs_at is not None and differs_at < content_size(before):
-                return True
-        return False
+        files = self._node_files()
+        return all(
+            file in files and _digest(file, size) == digest
+            for file, (size, digest) in undo.digests.items()
+        )
+
+    def _node_files(self) -> set[Path]:
+        return unshared_files(self._directory) - {self._directory / name for name in self._excluded}
 
     def _drop_copy(self) -> None:
-        self._only_copy_can_repair = self._copy_may_be_outdated = False
+        self._copy_may_be_outdated = False
         mounts.remove_tree(self._copy)
 
 
@@ -179,11 +158,20 @@ def content_size(path: Path) -> int:
     return 0
 
 
-def first_difference(path: Path, other: Path) -> int | None:
-    """Return the first offset at which two files differ; ``None`` if they are equal."""
-    with path.open("rb") as one, other.open("rb") as two:
-        while (ours := one.read(CHUNK_BYTES)) == (theirs := two.read(CHUNK_BYTES)):
-            if not ours:
-                return None
-        same = next(at for at in count() if ours[at : at + 1] != theirs[at : at + 1])
-        return one.tell() - len(ours) + same
+def _digest(path: Path, size: int) -> bytes:
+    """Return a digest of the first ``size`` bytes of a file."""
+    digest = hashlib.sha256()
+    with path.open("rb") as file:
+        for at in range(0, size, CHUNK_BYTES):
+            digest.update(file.read(min(CHUNK_BYTES, size - at)))
+    return digest.digest()
+
+
+def _replace_bytes(path: Path, offset: int, content: bytes) -> bytes:
+    """Write ``content`` into a file at ``offset``, and return the bytes that were there."""
+    with path.open("r+b") as file:
+        file.seek(offset)
+        replaced = file.read(len(content))
+        file.seek(offset)
+        file.write(content)
+    return replaced

@@ -12,18 +12,12 @@ import shutil
 import stat
 from collections.abc import Callable, Mapping, Sequence
 from contextlib import suppress
+from itertools import count
 from pathlib import Path
 from typing import Final
 
 from hearsay.base.globs import matches, recursive_glob
-from hearsay.nemesis.disks.backup import (
-    CHUNK_BYTES,
-    Backup,
-    Overwrite,
-    content_size,
-    first_difference,
-    unshared_files,
-)
+from hearsay.nemesis.disks.backup import CHUNK_BYTES, Backup, content_size, unshared_files
 from hearsay.nemesis.evidence import Evidence
 from hearsay.system_under_test.interface.node_handle import HARNESS_FILES, SHARED_DIRECTORY
 
@@ -37,8 +31,6 @@ Less is protected in a file that has grown little: if the run added 1,000 bytes,
 """
 TRUNCATED_BYTES_MAX: Final = 1 << 14
 """A truncation cuts off at most this many bytes of data."""
-CONTEXT_BYTES: Final = 16
-"""A flip also stores this many bytes before it, to tell whether the node rewrites that place."""
 LISTED_FILES_MAX: Final = 3
 
 
@@ -72,11 +64,8 @@ class DataFiles:
             return self._no_effect(glob)
         path, offset, _ = target
         bit = rng.randrange(8)
-        start = max(0, offset - CONTEXT_BYTES)
-        original = _read(path, start, offset + 1)
-        damaged = bytearray(original)
-        damaged[-1] ^= 1 << bit
-        self.backup.overwrite(Overwrite(path, start, original, bytes(damaged)))
+        (byte,) = _read(path, offset, offset + 1)
+        self.backup.overwrite(path, offset, bytes([byte ^ (1 << bit)]))
         where = f"byte {offset:,} of {self._describe(path)}"
         return Evidence(f"flipped bit {bit} of {where}", effect=True)
 
@@ -86,10 +75,10 @@ class DataFiles:
             return self._no_effect(glob)
         path, offset, protected_from = target
         start = offset - offset % BLOCK_BYTES
-        original = _read(path, start, min(start + BLOCK_BYTES, protected_from))
-        self.backup.overwrite(Overwrite(path, start, original, bytes(len(original))))
+        size = min(BLOCK_BYTES, protected_from - start)
+        self.backup.overwrite(path, start, bytes(size))
         where = f"from byte {start:,} of {self._describe(path)}"
-        return Evidence(f"zeroed {len(original):,} bytes {where}", effect=True)
+        return Evidence(f"zeroed {size:,} bytes {where}", effect=True)
 
     def truncate(self, rng: random.Random, glob: str = "") -> Evidence:
         """Cut a file off within the data that the node has written last."""
@@ -99,7 +88,7 @@ class DataFiles:
         span = written[path]
         file = self._describe(path)
         offset = rng.choice(span[-TRUNCATED_BYTES_MAX:])
-        self.backup.prepare_for_loss()
+        self.backup.prepare_for_damage()
         os.truncate(path, offset)
         lost = f"{span.stop - offset:,} bytes of data"
         return Evidence(f"cut off {lost} from byte {offset:,} of {file}", effect=True)
@@ -116,11 +105,11 @@ class DataFiles:
         """Put back those of ``copies`` whose files have changed since."""
         descriptions = []
         for path in filter(copies.__contains__, self.find(glob)):
-            if (offset := first_difference(path, copies[path])) is not None:
+            if (offset := _first_difference(path, copies[path])) is not None:
                 descriptions.append(
                     f"{self._describe(path)}, which differs from byte {offset:,} on"
                 )
-                self.backup.prepare_for_loss()
+                self.backup.prepare_for_damage()
                 shutil.copyfile(copies[path], path)
         if not descriptions:
             return self._no_effect(glob)
@@ -257,3 +246,13 @@ def _first_nonzero_offset(path: Path, start: int, stop: int) -> int | None:
         if data := chunk.lstrip(b"\0"):
             return at + len(chunk) - len(data)
     return None
+
+
+def _first_difference(path: Path, other: Path) -> int | None:
+    """Return the first offset at which two files differ; ``None`` if they are equal."""
+    with path.open("rb") as one, other.open("rb") as two:
+        while (ours := one.read(CHUNK_BYTES)) == (theirs := two.read(CHUNK_BYTES)):
+            if not ours:
+                return None
+        same = next(at for at in count() if ours[at : at + 1] != theirs[at : at + 1])
+        return one.tell() - len(ours) + same

@@ -140,8 +140,8 @@ class DamagedStarts:
 
     def _give_up(self, node: NodeId, refusal: str) -> StartOutcome:
         message = f"{node} does not start since its files were damaged, and stays down: {refusal}"
-        self._report_refusal(node, message)
         self.absent.add(node)
+        self._report_refusal(node, message)
         return StartOutcome.DOWN
 
     def claims_exit(self, death: UnexpectedExit) -> bool:

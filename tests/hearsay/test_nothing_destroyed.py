@@ -160,7 +160,7 @@ def test_nothing_is_damaged_or_deleted_through_a_mount(store: Path, outside: Pat
         files, rng = DataFiles(point.parents[1], ("**/*",)), random.Random(1)
         assert files.flip_bit(rng).effect is False
         (own := point.with_name("own")).write_text("data")
-        files.backup.prepare_for_loss()
+        files.backup.prepare_for_damage()
         own.unlink()
         assert files.backup.repair()
         assert own.read_text() == "data"

@@ -209,6 +209,9 @@ class LiveRun(RunListener):
 
     def on_note(self, text: str, topic: Topic = "") -> None:
         """Write ``text`` into the journal."""
+        if topic == "refusal":
+            # A node may notice its damaged files only after healing, and then stay down for good.
+            self._record_absent()
         self._apply_and_wake(self._driver.record_note(text, self._clock.now(), topic))
 
     def on_log_alarm(self, node: str, line: str, pattern: str) -> None:

@@ -148,7 +148,7 @@ def test_an_older_copy_is_put_back_if_it_differs(log: Path, node: Path, tmp_path
 def test_a_lost_disk_keeps_the_output_and_leaves_no_damage(log: Path, node: Path) -> None:
     log.write_bytes(TEXT)
     files = DataFiles(node, ("*.other",))
-    files.backup.prepare_for_loss()
+    files.backup.prepare_for_damage()
     assert files.wipe().description == "deleted all files: 1, with 11 bytes"
     assert list(node.iterdir()) == [node / LOG_FILE]
     assert not files.backup.is_damaged
@@ -198,6 +198,29 @@ def test_data_that_a_node_has_dropped_behind_the_damage_come_back(
     assert files.backup.repair()
     assert (log.read_bytes(), later.read_bytes()) == (TEXT * 100, TEXT)
     assert not files.backup.is_damaged
+
+
+def test_a_node_that_has_run_and_dropped_data_keeps_its_damage(log: Path, node: Path) -> None:
+    log.write_bytes(TEXT * 100)
+    (later := log.with_name("later")).write_bytes(TEXT)
+    files = DataFiles(node, PATTERNS)
+    files.flip_bit(random.Random(1), "wal/0.wal")
+    damaged = log.read_bytes()
+    files.backup.accept_damage()
+    later.unlink()
+
+    assert not files.backup.repair()
+    assert log.read_bytes() == damaged, "a log that looks whole would hide what is missing"
+
+
+def test_two_overwrites_in_a_row_are_both_undone(log: Path, node: Path) -> None:
+    log.write_bytes(TEXT * 100)
+    files = DataFiles(node, PATTERNS)
+    files.flip_bit(random.Random(1))
+    files.flip_bit(random.Random(2))
+
+    assert files.backup.repair()
+    assert log.read_bytes() == TEXT * 100
 
 
 def test_mending_keeps_what_the_node_has_written_since(log: Path, node: Path) -> None:

@@ -15,7 +15,7 @@ import pytest
 from hearsay import Call, Clients, Node, Outcome, Replicated, Status
 from hearsay.base.units import SECOND
 from hearsay.base.user_errors import UserCodeFailed
-from hearsay.histories.cluster.event import Completed, LagChecked, Note
+from hearsay.histories.cluster.event import Completed, LagChecked, Note, NotRecovered
 from hearsay.nemesis.supervisor.supervisor import Supervisors
 from hearsay.store.full_disk import describe_full_disk
 from hearsay.worlds.live.settler import DEGRADED_SETTLING_S, REBOOTSTRAP_AFTER_S
@@ -103,6 +103,29 @@ def test_a_node_with_damaged_files_may_stay_down(virtual: VirtualCluster) -> Non
         "left down with damaged files: n2"
     ]
     assert not run.anomalies
+
+
+@pytest.mark.parametrize("do_nodes_refuse", [False, True])
+def test_nodes_that_refuse_their_files_after_healing_need_not_recover(
+    virtual: VirtualCluster, *, do_nodes_refuse: bool
+) -> None:
+    silent: set[str] = set()
+
+    class Checking(Store):
+        async def answer(self, node: str, call: Call) -> Outcome:
+            if node in silent:
+                await asyncio.Event().wait()
+            return await super().answer(node, call)
+
+    def refuse() -> None:
+        virtual.system.disks.absent.update(silent)
+        virtual.system.channel.listener.on_note("all nodes stay down", "refusal")
+
+    virtual.at(0.9, lambda: silent.update(virtual.system.names))
+    if do_nodes_refuse:
+        virtual.at(1.7, refuse)
+    is_blamed = bool(events_of(virtual.run(Checking), NotRecovered))
+    assert is_blamed != do_nodes_refuse
 
 
 @pytest.mark.parametrize(("side_effect", "exit_code"), [("", 1), ("ours", 3)])
