@@ -16,8 +16,9 @@ from itertools import count
 from pathlib import Path
 from typing import Final
 
+from hearsay.base import mounts
 from hearsay.base.globs import matches, recursive_glob
-from hearsay.nemesis.disks.backup import CHUNK_BYTES, Backup, content_size, unshared_files
+from hearsay.nemesis.disks.backup import Backup
 from hearsay.nemesis.evidence import Evidence
 from hearsay.system_under_test.interface.node_handle import HARNESS_FILES, SHARED_DIRECTORY
 
@@ -31,6 +32,8 @@ Less is protected in a file that has grown little: if the run added 1,000 bytes,
 """
 TRUNCATED_BYTES_MAX: Final = 1 << 14
 """A truncation cuts off at most this many bytes of data."""
+CHUNK_BYTES: Final = 1 << 16
+"""The bytes that are read at a time."""
 LISTED_FILES_MAX: Final = 3
 
 
@@ -65,7 +68,7 @@ class DataFiles:
         path, offset, _ = target
         bit = rng.randrange(8)
         (byte,) = _read(path, offset, offset + 1)
-        self.backup.overwrite(path, offset, bytes([byte ^ (1 << bit)]))
+        self._overwrite(path, offset, bytes([byte ^ (1 << bit)]))
         where = f"byte {offset:,} of {self._describe(path)}"
         return Evidence(f"flipped bit {bit} of {where}", effect=True)
 
@@ -76,9 +79,15 @@ class DataFiles:
         path, offset, protected_from = target
         start = offset - offset % BLOCK_BYTES
         size = min(BLOCK_BYTES, protected_from - start)
-        self.backup.overwrite(path, start, bytes(size))
+        self._overwrite(path, start, bytes(size))
         where = f"from byte {start:,} of {self._describe(path)}"
         return Evidence(f"zeroed {size:,} bytes {where}", effect=True)
+
+    def _overwrite(self, path: Path, offset: int, content: bytes) -> None:
+        self.backup.prepare_for_damage()
+        with path.open("r+b") as file:
+            file.seek(offset)
+            file.write(content)
 
     def truncate(self, rng: random.Random, glob: str = "") -> Evidence:
         """Cut a file off within the data that the node has written last."""
@@ -126,6 +135,11 @@ class DataFiles:
         description = f"deleted all files: {len(sizes):,}, with {sum(sizes):,} bytes"
         return Evidence(description, effect=True)
 
+    def stamps(self) -> dict[Path, tuple[int, int]]:
+        """Return the size and the time of the last change of all files; the node must be down."""
+        statuses = {path: path.stat() for path in DataFiles(self._directory, ("**/*",)).find()}
+        return {path: (status.st_size, status.st_mtime_ns) for path, status in statuses.items()}
+
     def find(self, glob: str = "") -> list[Path]:
         """Return the non-empty files that match ``glob``, or else the system's globs, now.
 
@@ -135,7 +149,7 @@ class DataFiles:
         patterns = (recursive_glob(glob),) if glob else self.patterns
         # ``Path.glob`` fails if the node removes a directory meanwhile.
         found = []
-        for path in unshared_files(self._directory):
+        for path in _unshared_files(self._directory):
             name = relative_name(self._directory, str(path))
             if name and any(matches(name, pattern) for pattern in patterns) and _size(path):
                 found.append(path)
@@ -222,6 +236,25 @@ def reachable_name(directory: Path, path: str) -> str | None:
     return relative_name(directory, path) or relative_name(
         directory.with_name(SHARED_DIRECTORY), path
     )
+
+
+def _unshared_files(directory: Path) -> set[Path]:
+    """Return the regular files below ``directory`` that have no other name, and are not mounted."""
+    found = mounts.walk(directory).items()
+    return {path for path, status in found if stat.S_ISREG(status.st_mode) and status.st_nlink == 1}
+
+
+def content_size(path: Path) -> int:
+    """Return the size of a file without the zeros at its end; 0 if it is gone."""
+    with suppress(FileNotFoundError), path.open("rb") as file:
+        end = file.seek(0, 2)
+        while end:
+            start = max(0, end - CHUNK_BYTES)
+            file.seek(start)
+            if content := file.read(end - start).rstrip(b"\0"):
+                return start + len(content)
+            end = start
+    return 0
 
 
 def _size(path: Path) -> int:

@@ -2,7 +2,8 @@
 
 A node may rightly exit with damaged files, or never become ready.  Without a sign of a bug, that is
 a *refusal*, and no crash.  The damage is then undone, so that the node can take part in the rest of
-the run with all its data.  If that does not help, the node stays down.
+the run with all its data.  If that does not help, or if the node may already have served with the
+damage, it stays down.
 """
 
 from __future__ import annotations
@@ -158,13 +159,15 @@ class DamagedStarts:
         Raises:
             ProcessFailed: It crashed or broke an invariant, which is no refusal.
         """
+        files = self._files[node]
+        stamps = files.stamps()
         self._start_attempts[node] = attempt = _StartAttempt()
-        problem = None
+        was_ready, problem = False, None
         try:
             await self._nodes.launch(node)
             problem = await self._await_ready(node, attempt)
             if problem is None:
-                self._files[node].backup.record_ready()
+                was_ready = True
                 await pause(UPTIME_MIN_S)
         except ProcessFailed as failure:
             attempt.exit = attempt.exit or failure
@@ -174,8 +177,11 @@ class DamagedStarts:
         if problem is not None or attempt.exit:
             await self._nodes.kill_process(node)
             self._skip_explained_alarms(node)  # It may log why it refuses.
+            # A peer or a smart client may have had a write acknowledged, which the backup lacks.
+            if was_ready and files.stamps() != stamps:
+                files.backup.accept_damage()
         else:
-            self._nodes.admit_clients(node)  # Only now: repairing would take back their writes.
+            self._nodes.admit_clients(node)  # Only now: their writes would prevent a repair.
 
         if attempt.exit is not None:
             return self._describe_refusal(node, attempt.exit)
@@ -206,16 +212,13 @@ class DamagedStarts:
         return _summarize_failure(failure.problem, failure.last_log_lines)
 
     def handle_late_refusal(self, node: NodeId, death: UnexpectedExit) -> None:
-        """Repair and restart a node that noticed its damaged files only after it had started."""
-        self._skip_explained_alarms(node)  # After the repair, nothing would explain them.
-        is_repaired = self._files[node].backup.repair()
-        if is_repaired:
-            self._nodes.restart(node)
-        else:
-            self.absent.add(node)
-        outcome = "the damage was undone" if is_repaired else "it stays down"
+        """Leave a node down that noticed its damaged files only after it had started."""
+        self._skip_explained_alarms(node)  # It may log why it refuses.
+        self.absent.add(node)
         reason = _summarize_failure(death.cause, death.last_log_lines)
-        self._report_refusal(node, f"{node} exited with damaged files, so {outcome}: {reason}")
+        self._report_refusal(
+            node, f"{node} had run with damaged files, exited, and stays down: {reason}"
+        )
 
     def report(self, node: NodeId, message: str) -> None:
         """Put ``message`` into the journal: at the end of the fault if that waits, or as a note."""

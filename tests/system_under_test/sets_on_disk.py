@@ -39,7 +39,8 @@ class Sets:
                 sound = at + size
         self.log = os.open(file, os.O_WRONLY | os.O_CREAT | os.O_APPEND)
         # Drop the unfinished write at the end, which was never acknowledged.
-        os.ftruncate(self.log, sound)
+        if sound < len(data):
+            os.ftruncate(self.log, sound)
         if syncs:
             os.fsync(self.log)  # The previous process may have died before syncing these records.
 

@@ -211,6 +211,7 @@ class LiveRun(RunListener):
         """Write ``text`` into the journal."""
         if topic == "refusal":
             # A node may notice its damaged files only after healing, and then stay down for good.
+            self._driver.record_left_down(self._system.disks.absent)
             self._record_absent()
         self._apply_and_wake(self._driver.record_note(text, self._clock.now(), topic))
 

@@ -474,7 +474,9 @@ class LiveSystem:
         return {*self.disks.absent, *dead} if dead else self.disks.absent
 
     def lacks_quorum(self) -> bool:
-        """Return whether the nodes that are down for good leave some role without a majority."""
+        """Return whether the system cannot do without the nodes that are down for good."""
+        if self.disks.absent and not self.guarded.system.automatic_failover:
+            return True  # The node with damaged files may be the primary, and none replaces it.
         roles = Roles.of(self.names, self.guarded.system.roles.values())
         return not roles.has_majority(roles.nodes.difference(self.permanently_down()))
 

@@ -227,14 +227,29 @@ async def test_a_lost_disk_makes_the_next_start_a_first_one(
 
 
 @pytest.mark.parametrize(
-    ("fault", "outcome", "state"),
-    [
-        (FlipBit, "the damage was undone", "every node is ready"),
-        (TruncateFile, "it stays down", "left down with damaged files: n1"),
-    ],
+    ("writes", "outcome"), [(False, "the damage was undone"), (True, "stays down")]
 )
+async def test_old_files_do_not_come_back_once_a_ready_node_has_written(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, outcome: str, *, writes: bool
+) -> None:
+    async with sets(tmp_path, checksums="no") as system:
+
+        async def die_once_ready(seconds: float) -> None:
+            if seconds != damaged_starts.UPTIME_MIN_S:
+                return await pause(seconds)
+            if writes:
+                with (system.nodes["n0"].directory / "sets.log").open("ab") as log:
+                    log.write(bytes(8))
+            raise ProcessFailed("n0 exited", ("bad checksum",), 1)
+
+        monkeypatch.setattr(damaged_starts, "pause", die_once_ready)
+        flipped = await inject(FlipBit(Named((NodeId("n0"),))), system.controls, random.Random(1))
+        assert outcome in (await undo(flipped, system.controls)).description
+
+
+@pytest.mark.parametrize("fault", [FlipBit, TruncateFile])
 async def test_a_damaged_node_may_die_later(
-    tmp_path: Path, fault: type[FlipBit | TruncateFile], outcome: str, state: str
+    tmp_path: Path, fault: type[FlipBit | TruncateFile]
 ) -> None:
     async with sets(tmp_path, nodes=2, checksums="no") as system:
         notes = asyncio.Queue[str]()
@@ -250,9 +265,9 @@ async def test_a_damaged_node_may_die_later(
         )
         os.kill(system.pid("n1"), signal.SIGKILL)
         note = await asyncio.wait_for(notes.get(), 30)
-        assert note.startswith(f"n1 exited with damaged files, so {outcome}")
-        assert await system.settle(30) == Settling(summary=state)
-        assert await system.read(1) == tuple(ELEMENTS), "from n0, if n1 stays down"
+        assert note.startswith("n1 had run with damaged files, exited, and stays down")
+        assert await system.settle(30) == Settling(summary="left down with damaged files: n1")
+        assert await system.read(1) == tuple(ELEMENTS), "from n0"
 
 
 async def test_an_unfinished_write_is_cut_off(

@@ -8,8 +8,7 @@ from pathlib import Path
 
 import pytest
 
-from hearsay.nemesis.disks.backup import content_size
-from hearsay.nemesis.disks.damage import BLOCK_BYTES, PROTECTED_TAIL_BYTES, DataFiles
+from hearsay.nemesis.disks.damage import BLOCK_BYTES, PROTECTED_TAIL_BYTES, DataFiles, content_size
 from hearsay.system_under_test.interface.node_handle import LOG_FILE
 
 PATTERNS = ("wal/*.wal", "*.log")
@@ -49,16 +48,6 @@ def test_one_bit_is_flipped_in_what_was_written_and_can_be_flipped_back(
     assert files.backup.repair()
     assert log.read_bytes() == written + bytes(100_000)
     assert not files.backup.is_damaged
-
-
-def test_file_that_the_node_has_written_afresh_is_not_fixed(log: Path, node: Path) -> None:
-    log.write_bytes(TEXT * 100)
-    files = DataFiles(node, PATTERNS)
-    files.flip_bit(random.Random(1))
-    files.backup.accept_damage()
-    log.write_bytes(shorter := b"?")
-    assert not files.backup.repair()
-    assert log.read_bytes() == shorter
 
 
 def test_a_running_node_may_remove_a_file_meanwhile(
@@ -156,28 +145,14 @@ def test_a_lost_disk_keeps_the_output_and_leaves_no_damage(log: Path, node: Path
     assert list(node.parent.iterdir()) == [node]
 
 
-@pytest.mark.parametrize("was_ready", [False, True])
-def test_restored_files_are_whole_unless_the_node_was_ready_meanwhile(
-    log: Path, node: Path, was_ready: bool
-) -> None:
-    log.write_bytes(TEXT * 100)
-    files = DataFiles(node, PATTERNS)
-    assert files.truncate(random.Random(1)).effect
-    (node / "new").touch()
-    if was_ready:
-        files.backup.record_ready()
-    assert files.backup.repair()
-    assert (log.read_bytes(), (node / "new").exists()) == (TEXT * 100, False)
-    assert files.backup.is_damaged == was_ready
-
-
-def test_data_that_a_refusing_node_has_dropped_come_back(log: Path, node: Path) -> None:
+def test_what_a_refusing_node_has_written_is_taken_back(log: Path, node: Path) -> None:
     log.write_bytes(TEXT * 100)
     files = DataFiles(node, PATTERNS)
     files.flip_bit(random.Random(1))
-    log.write_bytes(b"")
+    (marker := node / "CORRUPTED").touch()
+
     assert files.backup.repair()
-    assert log.read_bytes() == TEXT * 100
+    assert (log.read_bytes(), marker.exists()) == (TEXT * 100, False)
 
 
 @pytest.mark.parametrize("dropped", ["the rest of the file", "the next file", "its content"])
@@ -221,15 +196,6 @@ def test_two_overwrites_in_a_row_are_both_undone(log: Path, node: Path) -> None:
 
     assert files.backup.repair()
     assert log.read_bytes() == TEXT * 100
-
-
-def test_mending_keeps_what_the_node_has_written_since(log: Path, node: Path) -> None:
-    log.write_bytes(TEXT * 100)
-    files = DataFiles(node, PATTERNS)
-    files.flip_bit(random.Random(1))
-    log.write_bytes(log.read_bytes() + b"more")
-    assert files.backup.repair()
-    assert log.read_bytes() == TEXT * 100 + b"more"
 
 
 @pytest.mark.parametrize("glob", ["*.conf", "wal/*.conf", "wal/**"])

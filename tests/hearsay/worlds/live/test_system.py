@@ -12,7 +12,7 @@ from unittest.mock import MagicMock
 
 import pytest
 
-from hearsay import Call, Clients, Node, Outcome, Replicated, Status
+from hearsay import Call, Clients, Failed, Node, Outcome, Replicated, Status
 from hearsay.base.units import SECOND
 from hearsay.base.user_errors import UserCodeFailed
 from hearsay.histories.cluster.event import Completed, LagChecked, Note, NotRecovered
@@ -28,10 +28,16 @@ class Routed(Store):
     clients = Clients(never_blocks=True, roles=("router",))
 
 
+class WithoutFailover(Store):
+    automatic_failover = False
+
+
 @pytest.mark.parametrize(
     ("kind", "nodes", "absent", "lacks_quorum"),
     [
         (Store, 3, {"n0"}, False),
+        (WithoutFailover, 3, set(), False),
+        (WithoutFailover, 3, {"n0"}, True),
         (Store, 3, {"n0", "n1"}, True),
         (Store, 4, {"n0", "n1"}, True),
         (Routed, 4, {"n0"}, False),
@@ -126,6 +132,29 @@ def test_nodes_that_refuse_their_files_after_healing_need_not_recover(
         virtual.at(1.7, refuse)
     is_blamed = bool(events_of(virtual.run(Checking), NotRecovered))
     assert is_blamed != do_nodes_refuse
+
+
+@pytest.mark.parametrize("is_left_down", [False, True])
+def test_a_node_that_is_left_down_may_have_had_the_only_copy_of_a_key(
+    virtual: VirtualCluster, *, is_left_down: bool
+) -> None:
+    lost: set[str] = set()
+
+    class Sharded(Store):
+        async def answer(self, node: str, call: Call) -> Outcome:
+            if getattr(call, "key", None) in lost:
+                return Failed("its shard is down")
+            return await super().answer(node, call)
+
+    def refuse() -> None:
+        virtual.system.disks.absent.add("n2")
+        virtual.system.channel.listener.on_note("n2 stays down", "refusal")
+
+    virtual.at(0.7, lambda: lost.add("k1"))
+    if is_left_down:
+        virtual.at(0.8, refuse)
+    run = virtual.run(Sharded, rate=70, options={"keys_active": 3})
+    assert bool(events_of(run, NotRecovered)) != is_left_down
 
 
 @pytest.mark.parametrize(("side_effect", "exit_code"), [("", 1), ("ours", 3)])
