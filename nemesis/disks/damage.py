@@ -136,9 +136,12 @@ class DataFiles:
         return Evidence(description, effect=True)
 
     def stamps(self) -> dict[Path, tuple[int, int]]:
-        """Return the size and the time of the last change of all files; the node must be down."""
-        statuses = {path: path.stat() for path in DataFiles(self._directory, ("**/*",)).find()}
-        return {path: (status.st_size, status.st_mtime_ns) for path, status in statuses.items()}
+        """Return the size and the time of the last change of each file that is not Hearsay's."""
+        return {
+            path: (status.st_size, status.st_mtime_ns)
+            for path, status in mounts.walk(self._directory).items()
+            if stat.S_ISREG(status.st_mode) and relative_name(self._directory, str(path))
+        }
 
     def find(self, glob: str = "") -> list[Path]:
         """Return the non-empty files that match ``glob``, or else the system's globs, now.

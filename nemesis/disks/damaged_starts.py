@@ -3,7 +3,7 @@
 A node may rightly exit with damaged files, or never become ready.  Without a sign of a bug, that is
 a *refusal*, and no crash.  The damage is then undone, so that the node can take part in the rest of
 the run with all its data.  If that does not help, or if the node may already have served with the
-damage, it stays down.
+damage, it stays down; the end of a later fault, or the healing, tries to start it again.
 """
 
 from __future__ import annotations
@@ -68,6 +68,7 @@ class DamagedStarts:
         removed: Container[str],
         channel: RunChannel,
         skip_explained_alarms: Callable[[NodeId], None],
+        may_have_sent: Callable[[str, float], bool],
     ) -> None:
         self.absent: Final[set[str]] = set()
         self._nodes = nodes
@@ -76,6 +77,7 @@ class DamagedStarts:
         self._removed = removed
         self._channel = channel
         self._skip_explained_alarms = skip_explained_alarms
+        self._may_have_sent = may_have_sent
         self._log_patterns = nodes.guarded.system.logs
         self._start_attempts: dict[str, _StartAttempt] = {}
         self._start_messages: dict[NodeId, str | None] = {}
@@ -160,7 +162,7 @@ class DamagedStarts:
             ProcessFailed: It crashed or broke an invariant, which is no refusal.
         """
         files = self._files[node]
-        stamps = files.stamps()
+        stamps, began_s = files.stamps(), asyncio.get_running_loop().time()
         self._start_attempts[node] = attempt = _StartAttempt()
         was_ready, problem = False, None
         try:
@@ -177,8 +179,10 @@ class DamagedStarts:
         if problem is not None or attempt.exit:
             await self._nodes.kill_process(node)
             self._skip_explained_alarms(node)  # It may log why it refuses.
-            # A peer or a smart client may have had a write acknowledged, which the backup lacks.
-            if was_ready and files.stamps() != stamps:
+            # A node may acknowledge a peer's write before it is ready, or a client's just after,
+            # and only then find the damage.  Its old files would lack that write.
+            may_have_answered = was_ready or self._may_have_sent(node, began_s)
+            if may_have_answered and files.stamps() != stamps:
                 files.backup.accept_damage()
         else:
             self._nodes.admit_clients(node)  # Only now: their writes would prevent a repair.
@@ -217,7 +221,7 @@ class DamagedStarts:
         self.absent.add(node)
         reason = _summarize_failure(death.cause, death.last_log_lines)
         self._report_refusal(
-            node, f"{node} had run with damaged files, exited, and stays down: {reason}"
+            node, f"{node} exited with damaged files, too late for a repair: {reason}"
         )
 
     def report(self, node: NodeId, message: str) -> None:

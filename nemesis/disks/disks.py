@@ -90,8 +90,14 @@ class Disks(NodeHooks):
         alarms: AlarmScanner,
         removed: Container[str],
         channel: RunChannel,
+        may_have_sent: Callable[[str, float], bool],
     ) -> None:
-        """Prepare for the ``planned`` faults; ``removed`` has the nodes that are no members now."""
+        """Prepare for the ``planned`` faults.
+
+        Args:
+            removed: The nodes that are no members now.
+            may_have_sent: See ``Links.may_have_sent``.
+        """
         self._nodes = nodes
         self._settings = nodes.guarded.system.files
         self._log_patterns = nodes.guarded.system.logs
@@ -128,6 +134,7 @@ class Disks(NodeHooks):
             removed=removed,
             channel=channel,
             skip_explained_alarms=self.skip_explained_alarms,
+            may_have_sent=may_have_sent,
         )
         self.absent: Final = self._damaged.absent
 

@@ -82,6 +82,11 @@ class Links:
     def was_silent(self, node: str) -> bool | None:
         return self._layer.was_silent(node)
 
+    def may_have_sent(self, node: str, since_s: float) -> bool:
+        """Like ``LinkLayer.may_have_sent``, but also true if nodes can talk without being seen."""
+        can_talk_unseen = self._firewall.can_cut or bool(self.describe_bypass())
+        return can_talk_unseen or self._layer.may_have_sent(node, since_s)
+
     @property
     def has_peer_traffic(self) -> bool:
         """Return whether nodes have talked to each other, or may have behind a firewall."""

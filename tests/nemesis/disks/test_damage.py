@@ -8,6 +8,7 @@ import os
 import random
 import re
 import signal
+import sys
 from collections.abc import AsyncIterator, Collection, Sequence
 from contextlib import asynccontextmanager
 from pathlib import Path
@@ -247,6 +248,35 @@ async def test_old_files_do_not_come_back_once_a_ready_node_has_written(
         assert outcome in (await undo(flipped, system.controls)).description
 
 
+class Writing(SetsOnDisk):
+    """At its first restart, n0 writes a file and refuses; it may first send a request to n1."""
+
+    sends = False
+
+    def command(self, node: Node) -> list[str]:
+        if node.starts != 1:
+            return super().command(node)
+        peer = tuple(node.address_of("n1").split(":"))
+        request = f"c = socket.create_connection({peer}); c.send(b'[1]\\n'); c.recv(1)"
+        steps = ("import socket", "open('new', 'w')", request if self.sends else "pass", "exit(1)")
+        return [sys.executable, "-c", "; ".join(steps)]
+
+
+@pytest.mark.parametrize(
+    ("sends", "outcome"), [(False, "the damage was undone"), (True, "stays down")]
+)
+async def test_old_files_do_not_come_back_once_a_node_has_written_and_talked(
+    tmp_path: Path, outcome: str, *, sends: bool
+) -> None:
+    system = Writing()
+    system.sends = sends
+    async with Watched(system, 2, tmp_path, random.Random(1)) as running:
+        begin_run(running.channel, on_death=lambda *_: None)
+        assert await running.add(0, *ELEMENTS)
+        flipped = await inject(FlipBit(Named((NodeId("n0"),))), running.controls, random.Random(1))
+        assert outcome in (await undo(flipped, running.controls)).description
+
+
 @pytest.mark.parametrize("fault", [FlipBit, TruncateFile])
 async def test_a_damaged_node_may_die_later(
     tmp_path: Path, fault: type[FlipBit | TruncateFile]
@@ -265,7 +295,7 @@ async def test_a_damaged_node_may_die_later(
         )
         os.kill(system.pid("n1"), signal.SIGKILL)
         note = await asyncio.wait_for(notes.get(), 30)
-        assert note.startswith("n1 had run with damaged files, exited, and stays down")
+        assert note.startswith("n1 exited with damaged files, too late for a repair")
         assert await system.settle(30) == Settling(summary="left down with damaged files: n1")
         assert await system.read(1) == tuple(ELEMENTS), "from n0"
 

@@ -188,6 +188,20 @@ def test_a_node_that_has_run_and_dropped_data_keeps_its_damage(log: Path, node: 
     assert log.read_bytes() == damaged, "a log that looks whole would hide what is missing"
 
 
+def test_a_write_to_a_file_with_two_names_is_noticed_and_output_is_not(
+    log: Path, node: Path
+) -> None:
+    log.write_bytes(TEXT)
+    (node / "checkpoint").hardlink_to(log)
+    files = DataFiles(node, PATTERNS)
+    stamps = files.stamps()
+
+    (node / LOG_FILE).write_text("bad checksum")
+    assert files.stamps() == stamps
+    log.write_bytes(TEXT * 2)
+    assert files.stamps() != stamps
+
+
 def test_two_overwrites_in_a_row_are_both_undone(log: Path, node: Path) -> None:
     log.write_bytes(TEXT * 100)
     files = DataFiles(node, PATTERNS)

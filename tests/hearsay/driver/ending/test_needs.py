@@ -409,6 +409,17 @@ def test_a_key_must_outlive_dead_nodes_only_if_it_was_served_after_the_last_deat
     assert (story.violation() is not None) == is_required
 
 
+def test_a_key_that_is_read_after_a_death_must_be_written_too() -> None:
+    story = Story()
+    story.calls(WRITE, OK, at=(2,))
+    story.lose("n2")
+    story.heal()
+    story.calls(READ, Ok(1), at=(0,))
+    story.calls(OTHER_WRITE, OK, at=(0,))
+    story.fail_beyond_deadline(WRITE)
+    assert story.violation() is not None
+
+
 def test_a_key_that_was_served_between_two_deaths_may_have_died_with_the_node() -> None:
     story = Story()
     story.lose("n2")
