@@ -40,6 +40,7 @@ class Links:
 
     def __init__(self, layer: LinkLayer, nodes: Nodes) -> None:
         self._layer = layer
+        self._nodes = nodes
         self._has_smart_clients = nodes.guarded.system.clients.smart
         self._firewall = _Firewall(nodes.guarded, lambda: nodes.all)
         # Only proxies can be bypassed, so no processes are watched in other networks.
@@ -84,8 +85,12 @@ class Links:
 
     def may_have_sent(self, node: str, since_s: float) -> bool:
         """Like ``LinkLayer.may_have_sent``, but also true if nodes can talk without being seen."""
-        can_talk_unseen = self._firewall.can_cut or bool(self.describe_bypass())
-        return can_talk_unseen or self._layer.may_have_sent(node, since_s)
+        if self._firewall.can_cut or self.describe_bypass():
+            return True
+        # Nodes that have never been seen to talk may do so through Unix sockets or files.
+        if len(self._nodes.all) > 1 and not self._layer.has_peer_traffic:
+            return True
+        return self._layer.may_have_sent(node, since_s)
 
     @property
     def has_peer_traffic(self) -> bool:

@@ -28,6 +28,7 @@ from hearsay.nemesis.faults.fault import Fault
 from hearsay.nemesis.faults.membership import RemoveNode
 from hearsay.nemesis.faults.target import All, AnyNode, Named
 from hearsay.nemesis.injection.inject import heal_all, inject, undo
+from hearsay.nemesis.links.layer import LinkLayer
 from hearsay.planning.system_file import load_system
 from hearsay.system_under_test.interface.definition import with_settings
 from hearsay.system_under_test.programs.processes.errors import ProcessFailed
@@ -256,21 +257,34 @@ class Writing(SetsOnDisk):
     def command(self, node: Node) -> list[str]:
         if node.starts != 1:
             return super().command(node)
-        peer = tuple(node.address_of("n1").split(":"))
+        peer = tuple(node.address_of(list(node.members)[-1]).split(":"))
         request = f"c = socket.create_connection({peer}); c.send(b'[1]\\n'); c.recv(1)"
         steps = ("import socket", "open('new', 'w')", request if self.sends else "pass", "exit(1)")
         return [sys.executable, "-c", "; ".join(steps)]
 
 
 @pytest.mark.parametrize(
-    ("sends", "outcome"), [(False, "the damage was undone"), (True, "stays down")]
+    ("nodes", "uses_links", "sends", "outcome"),
+    [
+        (1, False, False, "the damage was undone"),
+        (2, True, False, "the damage was undone"),
+        (2, True, True, "stays down"),
+        (2, False, False, "stays down"),
+    ],
 )
 async def test_old_files_do_not_come_back_once_a_node_has_written_and_talked(
-    tmp_path: Path, outcome: str, *, sends: bool
+    tmp_path: Path,
+    monkeypatch: pytest.MonkeyPatch,
+    nodes: int,
+    outcome: str,
+    *,
+    uses_links: bool,
+    sends: bool,
 ) -> None:
+    monkeypatch.setattr(LinkLayer, "has_peer_traffic", uses_links)
     system = Writing()
     system.sends = sends
-    async with Watched(system, 2, tmp_path, random.Random(1)) as running:
+    async with Watched(system, nodes, tmp_path, random.Random(1)) as running:
         begin_run(running.channel, on_death=lambda *_: None)
         assert await running.add(0, *ELEMENTS)
         flipped = await inject(FlipBit(Named((NodeId("n0"),))), running.controls, random.Random(1))
