@@ -3,6 +3,7 @@
 import json
 import sys
 import threading
+import time
 from collections import deque
 
 
@@ -41,7 +42,10 @@ class Node:
         """Call ``action`` again and again, between messages."""
 
         def repeat():
-            while not threading.Event().wait(interval_s):
+            while True:
+                # Not Event.wait: some builds of Python time that by the wall clock, so a clock
+                # that is set back by 20 s would stop this node's gossip for 20 s.
+                time.sleep(interval_s)  # noqa: TID251  A node has only the real clock.
                 with self.busy:
                     action()
 

@@ -82,6 +82,7 @@ class Client:
 
 
 class OverUdp(System):
+    automatic_failover = False
     guesses: bool = False
 
     def command(self, node: Node) -> list[str]:
