@@ -13,7 +13,7 @@ import logging
 import queue
 import threading
 import traceback
-from collections.abc import Awaitable, Callable, Iterator, Sequence
+from collections.abc import Awaitable, Callable, Coroutine, Iterator, Sequence
 from contextlib import contextmanager, suppress
 from dataclasses import dataclass
 from functools import partial
@@ -83,7 +83,8 @@ class Job:
 
     def close_coroutine(self) -> None:
         """Close the coroutine that a plain function returned too late, or Python warns of it."""
-        if inspect.iscoroutine(self.awaitable):
+        # Unlike inspect.iscoroutine, this includes what anext() returns for an async generator.
+        if isinstance(self.awaitable, Coroutine):
             self.awaitable.close()
 
     def complete(self, answer: object, at_ns: int) -> None:

@@ -636,3 +636,16 @@ def test_a_closed_client_is_freed_without_a_collection_of_garbage() -> None:
         asyncio.run(scenario())
     finally:
         gc.enable()
+
+
+def test_a_step_of_an_async_generator_that_comes_too_late_is_closed() -> None:
+    async def statuses() -> AsyncIterator[int]:
+        yield 1
+
+    step: Any = anext(statuses(), None)
+    job = threads.Job(anext, (), None, lambda *_: None)
+    job.continue_with(step)
+    job.close_coroutine()
+
+    with pytest.raises(RuntimeError, match="cannot reuse"):
+        step.send(None)
