@@ -37,7 +37,12 @@ The nodes' own time-outs and elections may follow it.  The value is a guess.  Th
 ``Interference.until``.
 """
 
-_ONLY_DELAYS: Final = (InterferenceKind.OVERLOAD, InterferenceKind.BURST, InterferenceKind.CLIENT)
+_ONLY_DELAYS: Final = (
+    InterferenceKind.OVERLOAD,
+    InterferenceKind.STARVATION,
+    InterferenceKind.BURST,
+    InterferenceKind.CLIENT,
+)
 """These kinds explain that something is late, but not that a node dies or raises an alarm."""
 
 

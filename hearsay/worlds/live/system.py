@@ -54,6 +54,7 @@ from hearsay.system_under_test.programs.images.image import Image
 from hearsay.system_under_test.programs.processes.errors import HarnessInterference, ProcessFailed
 from hearsay.workloads.client_options import Contact
 from hearsay.workloads.shapes import Answers
+from hearsay.worlds.live.monitors.starvation import StarvedNodes
 from hearsay.worlds.live.monitors.trigger_events import TriggerEventWatcher
 from hearsay.worlds.live.routing import ClientRouter, effective_routing
 from hearsay.worlds.live.settler import Settler
@@ -173,6 +174,7 @@ class LiveSystem:
         self.events: Final = TriggerEventWatcher(
             directory, self.logs, self.nodes.leader, self.nodes.is_running
         )
+        self._starved_nodes = StarvedNodes()
         self._alarms = AlarmScanner(self.logs, system.logs.alarms)
         self._make_injectors(faults, rng, time_scale)
         self._targeted_resources = {resource_of(kind_of(fault)) for fault in faults}
@@ -451,6 +453,8 @@ class LiveSystem:
             since, until = Nanos(max(0, now - SECOND)), Nanos(now + SECOND)
             kind = InterferenceKind.OVERLOAD
             yield Interference(time=now, kind=kind, since=since, until=until, description=text)
+        if starvation := self._starved_nodes.check(self.nodes.root_pids(), now):
+            yield starvation
         yield from self.newly_full_disk(now)
 
     def newly_full_disk(self, now: Nanos) -> Iterator[Interference]:

@@ -2,14 +2,22 @@
 
 from __future__ import annotations
 
+from collections.abc import Mapping
 from typing import Final
 
 from hearsay.base.operating_system import run_queue_seconds, throttled_seconds
+from hearsay.base.units import SECOND, Nanos
 from hearsay.base.wall_clock import monotonic_seconds
+from hearsay.histories.cluster.event import Interference, InterferenceKind
+from hearsay.system_under_test.programs.processes.tree import list_trees, queued_seconds
 
 _STARVED_SHARE_MIN: Final = 1 / 3
 _STARVED_MIN_S: Final = 3.0
 """The start of the nodes alone may use up all cores for a few seconds.  Both values are guesses."""
+
+_SPAN_MIN_NS: Final = 5 * SECOND
+"""A node is watched for at least this long, so that a restart alone does not count; a guess."""
+_REMEDY: Final = "give it more CPU, or lower --jobs in a campaign"
 
 
 class StarvationMeter:
@@ -29,7 +37,49 @@ class StarvationMeter:
             cause = "all cores were busy"
         else:
             return ""
-        return (
-            f"the run was starved of CPU, because {cause}; give it more CPU, or lower --jobs in a"
-            " campaign"
+        return f"the run was starved of CPU, because {cause}; {_REMEDY}"
+
+
+class StarvedNodes:
+    """Finds the times at which a node has spent most of its time waiting for a core.
+
+    Suppose that ten other programs share two cores with a correct cluster.  Its leader then misses
+    its heartbeats, and the nodes may never settle.  A node that hangs is different: it sleeps, and
+    so it waits for no core, however busy the machine is.
+    """
+
+    def __init__(self) -> None:
+        self._since = Nanos(0)
+        self._queued_s: dict[int, float] = {}
+        """For how long each thread had waited at the time ``_since``."""
+
+    def check(self, root_pids: Mapping[str, int], now: Nanos) -> Interference | None:
+        """Return the starvation of a node since the last check, if that was long enough ago."""
+        if now - self._since < _SPAN_MIN_NS:
+            return None
+
+        trees = list_trees(root_pids.values())
+        since, before_s = self._since, self._queued_s
+        self._since, self._queued_s = now, {}
+        shares = {}
+        for node, root in root_pids.items():
+            queued_s = queued_seconds(trees[root])
+            self._queued_s |= queued_s
+            waits_s = (total_s - before_s.get(thread, 0) for thread, total_s in queued_s.items())
+            shares[node] = max(waits_s, default=0) * SECOND / (now - since)
+
+        starved = [node for node, share in shares.items() if share > 1 / 2]
+        if not starved:
+            return None
+        # It concerns all nodes, since the others may depend on this one.  And it may go on until
+        # the next check.
+        return Interference(
+            time=now,
+            kind=InterferenceKind.STARVATION,
+            since=since,
+            until=Nanos(now + _SPAN_MIN_NS),
+            description=(
+                f"{starved[0]} was starved of CPU, and waited for a core for"
+                f" {shares[starved[0]]:.0%} of the time; {_REMEDY}"
+            ),
         )

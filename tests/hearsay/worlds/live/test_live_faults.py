@@ -17,7 +17,7 @@ from hearsay.base.names import NodeId
 from hearsay.base.units import MS, SECOND, Nanos
 from hearsay.base.wall_clock import RunClock, deadline_after, monotonic_ns
 from hearsay.built_in_cluster.system import GossipRaft
-from hearsay.histories.calls.call import Write
+from hearsay.histories.calls.call import Ok, Write
 from hearsay.histories.journal.journal import read_trace
 from hearsay.histories.op import ProcessId
 from hearsay.nemesis.conditions import CrashMoment, SlowToSync
@@ -69,12 +69,12 @@ class Watched:
             assert not over(), "somebody never recovers"
             await self.write()
 
-    async def write(self) -> None:
-        """Make one write, which may well fail."""
+    async def write(self) -> bool:
+        """Make one write, and return whether it has succeeded."""
         self._writes += 1
         client = self.system.client(ProcessId(self._writes), self._writes % 3)
         try:
-            await client.call(Write("k", self._writes))
+            return isinstance(await client.call(Write("k", self._writes)), Ok)
         finally:
             await client.close()
 
@@ -216,8 +216,9 @@ async def test_disks_are_full_and_slow_and_then_no_more(cluster: Watched) -> Non
     await cluster.logs(node, "there is room on the disk again")
     await cluster.settle()
     slow = await inject(DiskSlow(All(), Nanos(400 * MS)), system.controls, rng)
-    clock = RunClock()
-    await cluster.write()
+    clock, over = RunClock(), deadline_after(SETTLED_S)
+    while not await cluster.write():  # One that fails may never have reached a disk.
+        assert not over(), "no write succeeds"
     assert clock.now() >= 400 * MS
     assert (await undo(slow, system.controls)).effect
 

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import asyncio
 import os
 import socket
 from collections.abc import Callable, Sequence
@@ -272,6 +273,41 @@ def test_a_starved_run_does_not_blame_the_client(
         )
     text = " ".join(virtual.run(Slow, time=2).warnings)
     assert ("--jobs" in text, "check your client" in text) == (bool(meter), not meter)
+
+
+@pytest.mark.parametrize(("waiting_share", "exit_code"), [(0.0, 1), (0.4, 1), (0.8, 3)])
+@pytest.mark.parametrize("trouble", ["calls hang", "never settles"])
+def test_nodes_that_mostly_wait_for_a_core_are_not_blamed_for_being_slow(
+    virtual: VirtualCluster,
+    monkeypatch: pytest.MonkeyPatch,
+    trouble: str,
+    waiting_share: float,
+    exit_code: int,
+) -> None:
+    troubles: set[str] = set()
+    began_s: list[float] = []
+
+    class Slow(Store):
+        recovery_timeout_s = 12.0
+
+        async def answer(self, node: str, call: Call) -> Outcome:
+            if "calls hang" in troubles:
+                await asyncio.Event().wait()
+            return await super().answer(node, call)
+
+        def unsettled(self, nodes: Sequence[Node]) -> str | None:
+            del nodes
+            return "no node leads" if "never settles" in troubles else None
+
+    def queued_seconds(_: object) -> dict[int, float]:
+        return {1: waiting_share * (asyncio.get_running_loop().time() - began_s[0])}
+
+    monkeypatch.setattr("hearsay.worlds.live.monitors.starvation.queued_seconds", queued_seconds)
+    virtual.at(0, lambda: began_s.append(asyncio.get_running_loop().time()))
+    virtual.at(0.9, lambda: troubles.add(trouble))
+    run = virtual.run(Slow, rate=70)
+    assert run.exit_code == exit_code
+    assert ("waited for a core" in run.message) == (exit_code == 3)
 
 
 @pytest.mark.parametrize("exempt", ["inner.example", "*"])

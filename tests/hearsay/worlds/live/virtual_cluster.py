@@ -65,6 +65,9 @@ class FakeProcess:
 
     async def wait(self) -> None: ...
 
+    pid = 2**22 + 1
+    """Linux gives no process an ID this large."""
+
     def write(self, line: str) -> None:
         with self.log.open("a") as file:
             file.write(f"{line}\n")

@@ -12,6 +12,7 @@ from pathlib import Path
 
 import pytest
 
+from hearsay.base.wall_clock import deadline_after
 from hearsay.system_under_test.programs.processes import tree
 from hearsay.system_under_test.programs.processes.errors import ProcessControlError
 from hearsay.system_under_test.programs.processes.tree import TreeProcess
@@ -97,3 +98,18 @@ def test_a_process_that_is_not_ours_is_an_error_that_names_it() -> None:
     (init,) = tree.list_tree(1)[:1]
     with pytest.raises(ProcessControlError, match="SIGCONT to process 1 "):
         tree.send_signal([init], signal.SIGCONT)
+
+
+def test_threads_that_share_a_core_wait_for_it() -> None:
+    core = min(os.sched_getaffinity(0))
+    spin = f"import os\nos.sched_setaffinity(0, [{core}])\nos.fork()\nwhile True: pass"
+    with subprocess.Popen([sys.executable, "-S", "-c", spin]) as process:
+        try:
+            is_over = deadline_after(60)
+            while True:
+                waits_s = tree.queued_seconds(tree.list_tree(process.pid)).values()
+                if len(waits_s) == 2 and min(waits_s) > 0.1:
+                    break
+                assert not is_over(), "no wait is reported"
+        finally:
+            tree.kill(process.pid)
