@@ -35,6 +35,9 @@ def find_node_failures(
         anomaly: Anomaly, event: AssertionFailed | NodeDied | LogAlarm
     ) -> Anomaly | Inconclusive:
         interference = blame.of_node(event.node, event.time)
+        # If no process has ended, the node was only not ready in time, which a delay explains.
+        if isinstance(event, NodeDied) and event.exit_status is None:
+            interference = interference or blame.of_delay(event.time)
         return possible_side_effect(anomaly, interference) if interference else anomaly
 
     yield from _find_data_losses(events, traces)

@@ -23,7 +23,8 @@ from tests.checker.journals import failed_call
 from tests.interferences import interference
 
 CAUGHT_UP = LagChecked(time=Nanos(9), caught_up=True, detail="")
-DEATH = NodeDied(time=Nanos(1), node="n0", status="exit 1", last_lines=())
+DEATH = NodeDied(time=Nanos(1), node="n0", status="exit 1", last_lines=(), exit_status=1)
+NOT_READY = NodeDied(time=Nanos(1), node="n0", status="not ready within 10 s", last_lines=())
 ALARM = LogAlarm(time=Nanos(1), node="n0", line="panic", pattern="panic")
 NOT_CAUGHT_UP = LagChecked(time=Nanos(1), caught_up=False, detail="no node leads")
 N2_LAGS = replace(NOT_CAUGHT_UP, waits=(Wait("n2", (), "it is behind", lags_since=Nanos(0)),))
@@ -32,12 +33,12 @@ CAN_KILL = (InterferenceKind.PAUSE, InterferenceKind.FULL_DISK, InterferenceKind
 
 
 @pytest.mark.parametrize("kind", InterferenceKind)
-@pytest.mark.parametrize("trouble", [DEATH, ALARM, NOT_CAUGHT_UP])
+@pytest.mark.parametrize("trouble", [DEATH, ALARM, NOT_READY, NOT_CAUGHT_UP])
 def test_an_interference_explains_only_what_it_can_cause_at_that_time(
     trouble: Event, kind: InterferenceKind
 ) -> None:
     verdict = check_liveness([interference(kind, 0, 1), trouble, CAUGHT_UP], {})
-    if trouble is NOT_CAUGHT_UP or kind in CAN_KILL:
+    if trouble in (NOT_READY, NOT_CAUGHT_UP) or kind in CAN_KILL:
         assert isinstance(verdict, Inconclusive)
         assert verdict.detail.endswith(f"may not be at fault: {kind.value}")
     else:

@@ -44,8 +44,8 @@ class StarvedNodes:
     """Finds the times at which a node has spent most of its time waiting for a core.
 
     Suppose that ten other programs share two cores with a correct cluster.  Its leader then misses
-    its heartbeats, and the nodes may never settle.  A node that hangs is different: it sleeps, and
-    so it waits for no core, however busy the machine is.
+    its heartbeats, and the nodes may never settle.  A node that is blocked for good is different:
+    it waits for no core, however busy the machine is.
     """
 
     def __init__(self) -> None:
@@ -66,7 +66,8 @@ class StarvedNodes:
             queued_s = queued_seconds(trees[root])
             self._queued_s |= queued_s
             waits_s = (total_s - before_s.get(thread, 0) for thread, total_s in queued_s.items())
-            shares[node] = max(waits_s, default=0) * SECOND / (now - since)
+            # Threads that take turns on a lock share the waiting, so their times are added up.
+            shares[node] = sum(waits_s) * SECOND / (now - since)
 
         starved = [node for node, share in shares.items() if share > 1 / 2]
         if not starved:
@@ -79,7 +80,7 @@ class StarvedNodes:
             since=since,
             until=Nanos(now + _SPAN_MIN_NS),
             description=(
-                f"{starved[0]} was starved of CPU, and waited for a core for"
-                f" {shares[starved[0]]:.0%} of the time; {_REMEDY}"
+                f"{starved[0]} was starved of CPU, and waited for a core for most of the time;"
+                f" unless a node spins, {_REMEDY}"
             ),
         )

@@ -300,7 +300,8 @@ def test_nodes_that_mostly_wait_for_a_core_are_not_blamed_for_being_slow(
             return "no node leads" if "never settles" in troubles else None
 
     def queued_seconds(_: object) -> dict[int, float]:
-        return {1: waiting_share * (asyncio.get_running_loop().time() - began_s[0])}
+        total_s = waiting_share * (asyncio.get_running_loop().time() - began_s[0])
+        return {1: total_s / 2, 2: total_s / 2}
 
     monkeypatch.setattr("hearsay.worlds.live.monitors.starvation.queued_seconds", queued_seconds)
     virtual.at(0, lambda: began_s.append(asyncio.get_running_loop().time()))
