@@ -25,6 +25,7 @@ _POSTGRES: Final = "--system postgres --nodes 1 --faults none --time 10"
 _MARIADB: Final = "--system mariadb --nodes 1 --faults none --time 10"
 _IMAGES: Final = "--system tests/databases/images.py"
 _POWER: Final = "--workload set-full --faults power --time 22"
+_ONE_POWER_LOSS: Final = "--workload set-full --faults power --time 10 --fault-time 5s"
 _READ_COMMITTED_AS_SNAPSHOTS: Final = (
     "--set isolation=read-committed --consistency-model snapshot-isolation"
 )
@@ -70,9 +71,9 @@ TRIALS: Final = (
     ),
     Trial(f"{_UDP},lossy,connections:refuse,slow:throttle --time 20"),
     Trial(f"{_UDP} --time 10 --set guesses=yes", "Stale read"),
-    # There is time for only one power loss: after a second, it would not even start.
-    Trial(f"--system postgres {_POWER} --time 10 --fault-time 5s --set fsync=off", "lost-element"),
-    Trial(f"--system redis --nodes 1 {_POWER} --set appendfsync=no", "lost-element"),
+    # A later power loss may tear a file.  The node then does not start, and nothing shows the loss.
+    Trial(f"--system postgres {_ONE_POWER_LOSS} --set fsync=off", "lost-element"),
+    Trial(f"--system redis --nodes 1 {_ONE_POWER_LOSS} --set appendfsync=no", "lost-element"),
     Trial("--system postgres --nodes 1 --workload append --faults kill,pause,clock:skew --time 20"),
     Trial(
         "--system postgres --nodes 1 --workload set-full --consistency-model linearizable"
