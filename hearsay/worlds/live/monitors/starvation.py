@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from typing import Final
 
 from hearsay.base.operating_system import run_queue_seconds, throttled_seconds
@@ -61,15 +61,15 @@ class StarvedNodes:
         trees = list_trees(root_pids.values())
         since, before_s = self._since, self._queued_s
         self._since, self._queued_s = now, {}
-        shares = {}
+        span_s = (now - since) / SECOND
+        starved = []
         for node, root in root_pids.items():
             queued_s = queued_seconds(trees[root])
             self._queued_s |= queued_s
-            waits_s = (total_s - before_s.get(thread, 0) for thread, total_s in queued_s.items())
-            # Threads that take turns on a lock share the waiting, so their times are added up.
-            shares[node] = sum(waits_s) * SECOND / (now - since)
+            waits_s = [total_s - before_s.get(thread, 0) for thread, total_s in queued_s.items()]
+            if _is_starved(waits_s, span_s):
+                starved.append(node)
 
-        starved = [node for node, share in shares.items() if share > 1 / 2]
         if not starved:
             return None
         # It concerns all nodes, since the others may depend on this one.  And it may go on until
@@ -84,3 +84,13 @@ class StarvedNodes:
                 f" unless a node spins, {_REMEDY}"
             ),
         )
+
+
+def _is_starved(waits_s: Sequence[float], span_s: float) -> bool:
+    """Return whether a node is starved whose threads have waited this long within ``span_s``."""
+    if max(waits_s, default=0) > span_s / 2:
+        return True
+    # The threads of a busy server share the waiting, so their times are added up.  That limit
+    # is higher, since a node's helper threads also wait side by side on a machine that is merely
+    # busy, and a real stall must be found there.
+    return sum(waits_s) > span_s

@@ -275,13 +275,15 @@ def test_a_starved_run_does_not_blame_the_client(
     assert ("--jobs" in text, "check your client" in text) == (bool(meter), not meter)
 
 
-@pytest.mark.parametrize(("waiting_share", "exit_code"), [(0.0, 1), (0.4, 1), (0.8, 3)])
+@pytest.mark.parametrize(
+    ("waiting_shares", "exit_code"), [([0.0], 1), ([0.4, 0.4], 1), ([0.8], 3), ([0.4, 0.4, 0.4], 3)]
+)
 @pytest.mark.parametrize("trouble", ["calls hang", "never settles"])
 def test_nodes_that_mostly_wait_for_a_core_are_not_blamed_for_being_slow(
     virtual: VirtualCluster,
     monkeypatch: pytest.MonkeyPatch,
     trouble: str,
-    waiting_share: float,
+    waiting_shares: list[float],
     exit_code: int,
 ) -> None:
     troubles: set[str] = set()
@@ -300,8 +302,8 @@ def test_nodes_that_mostly_wait_for_a_core_are_not_blamed_for_being_slow(
             return "no node leads" if "never settles" in troubles else None
 
     def queued_seconds(_: object) -> dict[int, float]:
-        total_s = waiting_share * (asyncio.get_running_loop().time() - began_s[0])
-        return {1: total_s / 2, 2: total_s / 2}
+        elapsed_s = asyncio.get_running_loop().time() - began_s[0]
+        return {thread: share * elapsed_s for thread, share in enumerate(waiting_shares)}
 
     monkeypatch.setattr("hearsay.worlds.live.monitors.starvation.queued_seconds", queued_seconds)
     virtual.at(0, lambda: began_s.append(asyncio.get_running_loop().time()))
