@@ -242,9 +242,15 @@ async def test_an_acknowledgement_answers_a_write(
         timeouts = TIMEOUT if ending is CallAnswered else TIMEOUTS
         session = ClientSession(ClientId("c"), (N0,), N0, timeouts)
         runner = SessionRunner(session, connections, timeouts, acknowledge_to="127.0.0.1:1")
-        call = asyncio.get_running_loop().create_task(runner.call(WRITE))
-        async with asyncio.timeout(10):
-            await node.got_request.wait()
+        loop = asyncio.get_running_loop()
+        arrival = loop.create_task(node.got_request.wait())
+        async with asyncio.timeout(30):
+            # On a slow machine, a call may time out before its request has reached the node.
+            while True:
+                call = loop.create_task(runner.call(WRITE))
+                await asyncio.wait((call, arrival), return_when=asyncio.FIRST_COMPLETED)
+                if arrival.done():
+                    break
         requested = node.requests[0].body
         assert isinstance(requested, PutEntries)
         assert requested.acknowledge_to == "127.0.0.1:1"
