@@ -13,7 +13,7 @@ from hearsay.base.errors import EnvironmentFailure
 from hearsay.base.names import NodeId
 from hearsay.base.seeds import RandomStreams, derive_rng
 from hearsay.base.units import SECOND, Nanos
-from hearsay.base.wall_clock import RunClock, monotonic_ns
+from hearsay.base.wall_clock import RunClock, monotonic_ns, pause
 from hearsay.driver.driver import Driver
 from hearsay.driver.effects import (
     AwaitCatchUp,
@@ -152,6 +152,7 @@ class LiveRun(RunListener):
             EnvironmentFailure: The driver gave up by itself, because a stock generator raised.
         """
         nemesis = self._spawn(self._run_nemesis())
+        start_watcher = self._spawn(self._watch_starts())
         self._system.channel.begin(self)
         try:
             self._apply_effects(self._driver.start(self._clock.now(), is_live=True))
@@ -167,6 +168,7 @@ class LiveRun(RunListener):
         finally:
             self._system.channel.end()
             nemesis.cancel()
+            start_watcher.cancel()
             for client in self._clients.values():
                 client.abandon()
             closing = (client.close() for client in self._clients.values())
@@ -273,6 +275,14 @@ class LiveRun(RunListener):
             self._next_disk_check_ns = now + _DISK_CHECK_INTERVAL_NS
             for interference in self._system.newly_full_disk(now):
                 self._record_trouble(interference)
+
+    async def _watch_starts(self) -> None:
+        """Journal what starting nodes lack, since there may be no failed call to prompt that."""
+        while True:
+            await pause(1)
+            if self._system.nodes.starting():
+                for interference in self._system.shortages(self._clock.now()):
+                    self._record_trouble(interference)
 
     def _pause_effects(self) -> list[Effect]:
         previous_ns = self._paused_ns

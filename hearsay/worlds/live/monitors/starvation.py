@@ -52,6 +52,8 @@ class StarvedNodes:
         self._since = Nanos(0)
         self._queued_s: dict[int, float] = {}
         """For how long each thread had waited at the time ``_since``."""
+        self._starved: list[str] = []
+        """The nodes that were measured as starved at that time."""
 
     def check(self, root_pids: Mapping[str, int], now: Nanos) -> Interference | None:
         """Return the starvation of a node since the last check, if that was long enough ago."""
@@ -62,14 +64,18 @@ class StarvedNodes:
         since, before_s = self._since, self._queued_s
         self._since, self._queued_s = now, {}
         span_s = (now - since) / SECOND
-        starved = []
+        # A node that was not ready in time is killed before that is reported, and its waits are
+        # gone with it.  If it was starved at the last check, we assume that it stayed so.
+        gone = [node for node in self._starved if node not in root_pids]
+        self._starved = []
         for node, root in root_pids.items():
             queued_s = queued_seconds(trees[root])
             self._queued_s |= queued_s
             waits_s = [total_s - before_s.get(thread, 0) for thread, total_s in queued_s.items()]
             if _is_starved(waits_s, span_s):
-                starved.append(node)
+                self._starved.append(node)
 
+        starved = [*self._starved, *gone]
         if not starved:
             return None
         # It concerns all nodes, since the others may depend on this one.  And it may go on until

@@ -58,13 +58,20 @@ from hearsay.store.run_warnings import WarningKind
 from hearsay.store.store import CAMPAIGNS, RunStore
 from hearsay.system_under_test.nodes.nodes import Nodes
 from hearsay.system_under_test.nodes.user_code.guarded import GuardedSystem
+from hearsay.system_under_test.programs.processes.errors import NotReady
 from hearsay.worlds.live.executor import EARLY_CRASHES_MAX
 from hearsay.worlds.live.run_loop import paused_ns, run_in_loop
 from hearsay.worlds.live.world import LIVE, LiveWorld
 from hearsay.worlds.make_run import make_run
 from hearsay.worlds.run_result import RunResult
 from tests.hearsay.worlds.live.test_assertions import violation
-from tests.hearsay.worlds.live.virtual_cluster import Store, VirtualCluster, events_of, kill
+from tests.hearsay.worlds.live.virtual_cluster import (
+    FakeProcess,
+    Store,
+    VirtualCluster,
+    events_of,
+    kill,
+)
 
 
 class Led(Store, Replicated):
@@ -311,6 +318,40 @@ def test_nodes_that_mostly_wait_for_a_core_are_not_blamed_for_being_slow(
     run = virtual.run(Slow, rate=70)
     assert run.exit_code == exit_code
     assert ("waited for a core" in run.message) == (exit_code == 3)
+
+
+@pytest.mark.parametrize(("waiting_share", "is_blamed"), [(0.0, True), (0.9, False)])
+@pytest.mark.parametrize("timeout_s", [7.0, 9.0, 10.5, 12.0, 15.5])
+def test_a_starved_node_is_not_blamed_for_a_late_start(
+    virtual: VirtualCluster,
+    monkeypatch: pytest.MonkeyPatch,
+    timeout_s: float,
+    waiting_share: float,
+    *,
+    is_blamed: bool,
+) -> None:
+    began_s: list[float] = []
+
+    async def start_in_vain(process: FakeProcess, *_: str, **__: object) -> None:
+        process.running = True
+        process.on_start()
+        await pause(timeout_s)
+        await process.kill()
+        raise NotReady(f"{process.name} was not ready in time")
+
+    def slow_down() -> None:
+        began_s.append(asyncio.get_running_loop().time())
+        monkeypatch.setattr(FakeProcess, "start", start_in_vain)
+
+    def queued_seconds(_: object) -> dict[int, float]:
+        return {1: waiting_share * (asyncio.get_running_loop().time() - began_s[0])}
+
+    monkeypatch.setattr("hearsay.worlds.live.monitors.starvation.queued_seconds", queued_seconds)
+    virtual.at(0, slow_down)
+    virtual.at(0.9, partial(virtual.crash, "n0"))
+    run = virtual.run(Store, nodes=1, rate=70)
+    late = [anomaly for anomaly in run.anomalies if "not ready in time" in anomaly.explanation]
+    assert bool(late) == is_blamed
 
 
 @pytest.mark.parametrize("exempt", ["inner.example", "*"])
