@@ -23,7 +23,8 @@ def node(tmp_path: Path) -> Node:
 @contextmanager
 def running(script: str, node: Node, argument: str = "") -> Iterator[dict[str, int]]:
     """Run ``script`` as the node, keep its shell alive, and yield the root process."""
-    command = ["/bin/sh", "-c", f"exec 9>&1; {script}; echo >&9; read _", "node", argument]
+    # During "echo >&9", the shell would keep its output open under another descriptor.
+    command = ["/bin/sh", "-c", f"exec 9>&1; {script}; (exec >&9; echo); read _", "node", argument]
     with subprocess.Popen(
         command, cwd=node.directory, stdin=subprocess.PIPE, stdout=subprocess.PIPE
     ) as process:
