@@ -150,7 +150,8 @@ def _seeded(session: nox.Session, arguments: Sequence[str]) -> Sequence[str]:
 def _campaign(session: nox.Session) -> None:
     """Run the campaign file that has the session's name; arguments go to ``hearsay campaign``."""
     command = (HEARSAY, "campaign", f"campaigns/{session.name}.toml", *session.posargs)
-    # After a signal, session.run() would give the campaign no time to write its summary.
+    # After a signal, the campaign needs some seconds to check its last runs and write its summary.
+    # session.run() would kill it half a second after SIGINT, and would pass on no other signal.
     with subprocess.Popen(command) as process:  # noqa: S603  The user's own arguments.
         numbers = (signal.SIGINT, signal.SIGTERM)
         before = {

@@ -16,7 +16,7 @@ permissions:
 
 jobs:
   nightly:
-    runs-on: ubuntu-latest
+    runs-on: ubuntu-26.04
     timeout-minutes: 150
     steps:
       - uses: actions/checkout@3d3c42e5aac5ba805825da76410c181273ba90b1 # v7.0.1
@@ -41,8 +41,9 @@ jobs:
       - name: Run the campaign
         env:
           LIMIT: ${{ inputs.limit || '1h' }}
+        # GitHub cancels a job by signalling only this shell, so exec must put nox in its place.
         run: |
-          .venv/bin/nox -s nightly -- --budget "$LIMIT" \
+          exec .venv/bin/nox -s nightly -- --budget "$LIMIT" \
             --markdown "$GITHUB_STEP_SUMMARY" --junit "$RUNNER_TEMP/nightly/junit.xml"
 
       - name: Keep the failures for the next night

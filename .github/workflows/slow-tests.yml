@@ -11,7 +11,7 @@ permissions:
 
 jobs:
   full:
-    runs-on: ubuntu-latest
+    runs-on: ubuntu-26.04
     timeout-minutes: 150
     # Only Debian's apt fetches the source of the kernel. Only in a privileged container may nodes
     # have hosts of their own.
@@ -39,7 +39,7 @@ jobs:
         run: .venv/bin/nox -s docs
 
   long:
-    runs-on: ubuntu-latest
+    runs-on: ubuntu-26.04
     timeout-minutes: 90
     strategy:
       fail-fast: false
@@ -58,7 +58,7 @@ jobs:
         run: echo "$SESSION" | xargs .venv/bin/nox -s
 
   schedules:
-    runs-on: ubuntu-latest
+    runs-on: ubuntu-26.04
     timeout-minutes: 30
     steps:
       - uses: actions/checkout@3d3c42e5aac5ba805825da76410c181273ba90b1 # v7.0.1
@@ -71,7 +71,7 @@ jobs:
       - run: .venv/bin/nox -s schedules
 
   witness:
-    runs-on: ubuntu-latest
+    runs-on: ubuntu-26.04
     timeout-minutes: 45
     steps:
       - uses: actions/checkout@3d3c42e5aac5ba805825da76410c181273ba90b1 # v7.0.1
@@ -85,7 +85,7 @@ jobs:
       - run: .venv/bin/nox -s stress -- witness
 
   databases:
-    runs-on: ubuntu-latest
+    runs-on: ubuntu-26.04
     timeout-minutes: 90
     # The track record names the versions of Debian 12, but only Debian 13 has hashicorp/raft 1.5.0.
     # Only in a privileged container may nodes have hosts of their own.

@@ -59,7 +59,9 @@ def _conda_programs() -> Path:
 
 def main() -> int:
     programs = _conda_programs()
-    actionlint = (programs / "actionlint", "-shellcheck", programs / "shellcheck")
+    # GitHub has added this image after the last release of actionlint.
+    new_image = ("-ignore", f'label "{nightly_job.RUNNER_IMAGE}" is unknown')
+    actionlint = (programs / "actionlint", "-shellcheck", programs / "shellcheck", *new_image)
     zizmor = (Path(sys.executable).with_name("zizmor"), "-qq", "--offline", "--strict-collection")
     with TemporaryDirectory() as folder:
         workflows = (*ROOT.glob(".github/workflows/*"), *generated_workflows(Path(folder)))

@@ -25,6 +25,8 @@ from hearsay.cli.scaffolding.system_discovery import NamedSystem, find_system
 from hearsay.cli.scaffolding.wheel import install_url, pack_wheel, wheel_name
 
 _TEMPLATES: Final = Path(__file__).with_name("templates")
+RUNNER_IMAGE: Final = "ubuntu-26.04"
+"""The job's machine.  With "ubuntu-latest", its packages would change without a commit."""
 
 
 def write_nightly(
@@ -47,7 +49,7 @@ def write_nightly(
 
     steps = []
     if file is None:  # The system comes with Hearsay, but its server does not.
-        steps.append(f"Install {given}, here and at the workflow's TODO.")
+        steps.append(f"Install {given} on this machine.")
     elif not file.exists():
         steps += _write_starter(starter or DEFAULT_STARTER, file)
 
@@ -68,7 +70,16 @@ def write_nightly(
         folder / "noxfile.py", f"noxfile_{label}.py", must_mention=quoted_campaign
     )
     _write_if_absent(noxfile, _render("noxfile", campaign=quoted_campaign))
-    install_notes = _write_workflow(target, root, noxfile, label, deterministic=deterministic)
+    workflow = _choose_path(
+        root / ".github/workflows/hearsay.yml",
+        f"hearsay-{label}.yml",
+        must_mention=_nox_command(noxfile, root),
+    )
+    install_notes = _write_workflow(workflow, target, root, noxfile, deterministic=deterministic)
+    steps.append(
+        f"The job starts on a fresh machine, which lacks {'your server' if file else given}."
+        f' Install or build it in the step "Build your server" of {_display_path(workflow)}.'
+    )
 
     needed = [*filter(None, [file]), campaign, known, noxfile, *root.glob(".github/**/hearsay*")]
     steps += _final_steps(noxfile, needed, deterministic=deterministic)
@@ -94,7 +105,7 @@ def _write_starter(starter: str, file: Path) -> list[str]:
 
 
 def _write_workflow(
-    target: NamedSystem, root: Path, noxfile: Path, label: str, *, deterministic: bool
+    workflow: Path, target: NamedSystem, root: Path, noxfile: Path, *, deterministic: bool
 ) -> list[str]:
     """Write the workflow, and the wheel if it needs one; return lines on how it gets Hearsay."""
     installed = metadata.distribution(DISTRIBUTION)
@@ -105,23 +116,20 @@ def _write_workflow(
     database = "" if target.file else target.system.partition("_")[0]
     extra = f"[{database}]" if database in installed.metadata.get_all("Provides-Extra", ()) else ""
 
-    nox = _nox_command(noxfile, root)
-    workflow = _choose_path(
-        root / ".github/workflows/hearsay.yml", f"hearsay-{label}.yml", must_mention=nox
-    )
     requirements_files = _in_root_and_subdir("requirements.txt", subdir)
     projects = _in_root_and_subdir("pyproject.toml", subdir)
     existing_pyprojects = shlex.join(name for name in projects if (root / name).is_file())
     text = _render(
         "workflow",
         name=json.dumps(workflow.stem),
+        image=RUNNER_IMAGE,
         python=f"{sys.version_info.major}.{sys.version_info.minor}",
         requirement=shlex.quote(f"{DISTRIBUTION}{extra} @ {url}" if url else f"./{wheel}{extra}"),
         requirements=shlex.join(requirements_files),
         pyproject=_render("pyproject", files=existing_pyprojects).decode()
         if existing_pyprojects
         else "",
-        nox=nox,
+        nox=_nox_command(noxfile, root),
         kernel=_render("kernel", distribution=DISTRIBUTION).decode() if deterministic else "",
         folder=shlex.quote(str(subdir)),
         runs=shlex.quote(str(subdir / "runs")),

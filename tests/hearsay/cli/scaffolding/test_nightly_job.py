@@ -63,7 +63,7 @@ def argv_of(workflow: str | Path, command: str) -> list[str]:
 
 def system_of(workflow: str | Path = WORKFLOW) -> str:
     """Follow a workflow to its nox session, and that to its campaign; return the system there."""
-    args = argv_of(workflow, "python -m nox")
+    args = argv_of(workflow, "exec python -m nox")
     noxfile = Path(args[args.index("-f") + 1] if "-f" in args else "noxfile.py")
     texts = (
         node.value
@@ -77,18 +77,44 @@ def system_of(workflow: str | Path = WORKFLOW) -> str:
 
 
 @pytest.mark.deep
-def test_the_session_passes_on_sigterm_and_the_exit_code(monkeypatch: pytest.MonkeyPatch) -> None:
+@pytest.mark.parametrize("sent", [signal.SIGINT, signal.SIGTERM, signal.SIGHUP, signal.SIGQUIT])
+def test_the_session_passes_on_a_signal_and_the_exit_code(
+    monkeypatch: pytest.MonkeyPatch, sent: signal.Signals
+) -> None:
     write_nightly(None)
+    monkeypatch.setattr("nox.registry._REGISTRY", {})  # Nox warns of a name that it has seen.
     nightly = runpy.run_path("noxfile.py")["nightly"]
-    campaign, handlers = Mock(), dict[int, Callable[[], object]]()
-    campaign.wait.side_effect = lambda: handlers[signal.SIGTERM]() or 3
-    campaign.terminate.return_value = None
+    campaign, handlers = Mock(), dict[int, Callable[[int, None], object]]()
+    campaign.wait.side_effect = lambda: handlers[sent](sent, None) or 3
+    campaign.send_signal.return_value = None
     with monkeypatch.context() as patch:
         patch.setattr(subprocess, "Popen", lambda _: campaign)
         patch.setattr(signal, "signal", handlers.__setitem__)
         with pytest.raises(SystemExit, match="3"):
             nightly(Mock(posargs=[]))
-    campaign.terminate.assert_called_once()
+    campaign.send_signal.assert_called_once_with(sent)
+
+
+def test_all_workflows_name_the_same_image() -> None:
+    write_nightly(None)
+    paths = (Path(WORKFLOW), *ROOT.glob(".github/workflows/*"))
+    jobs = [job for path in paths for job in yaml.safe_load(path.read_text())["jobs"].values()]
+    (image,) = {job["runs-on"] for job in jobs}
+    assert re.fullmatch(r"ubuntu-\d\d\.04", image)
+
+
+@pytest.mark.parametrize(
+    ("given", "server"), [("a.py", "your server"), ("new.py", "your server"), ("etcd", "etcd")]
+)
+def test_the_user_learns_where_the_job_must_install_the_server(
+    given: str, server: str, capsys: pytest.CaptureFixture[str]
+) -> None:
+    put("a.py")
+    write_nightly(given)
+    advice = re.search(rf'lacks {server}\. .* step "(.*)" of (\S+)\.', capsys.readouterr().out)
+    assert advice is not None
+    steps = yaml.safe_load(Path(advice[2]).read_text())["jobs"]["nightly"]["steps"]
+    assert [step["name"] for step in steps if "TODO" in step.get("run", "")] == [advice[1]]
 
 
 def test_our_own_workflow_is_the_one_that_users_get_except_for_its_installation() -> None:
