@@ -42,6 +42,8 @@ class Need:
         nodes_at_once: How many nodes have served this kind of call at once, before the first fault
             or in a steady period after it.  ``recovery.py`` counts them.
         tried_op: The operation that tried it last.
+        workload_op: The latest call of this kind that came from the workload's generator, unlike
+            the read-back and the final reads.
         served: The latest operation that each node has served.
         failures: The operations that have failed at each node since then.
         unserved_own_calls: For each node, the start times of those calls of its own clients since
@@ -54,6 +56,7 @@ class Need:
     is_new: bool = False
     nodes_at_once: int = 0
     tried_op: int = 0
+    workload_op: int = NO_OP
     served: dict[int, int] = field(default_factory=dict)
     failures: dict[int, deque[Failure]] = field(default_factory=dict)
     unserved_own_calls: dict[int, list[Nanos]] = field(default_factory=dict)

@@ -63,13 +63,19 @@ class Story:
         times: int = 1,
         contact: int | None = None,
         is_injecting: bool = False,
+        is_from_workload: bool = True,
     ) -> None:
         for node in at * times:
             due = Nanos(self.now + SECOND)
             own = node if contact is None else contact
             in_flight = CallInFlight(self.next_op, call, own, due=due, deadline=due)
             self.tracker.record_call(
-                in_flight, outcome, self.now, node=node, is_injecting=is_injecting
+                in_flight,
+                outcome,
+                self.now,
+                node=node,
+                is_injecting=is_injecting,
+                is_from_workload=is_from_workload,
             )
             self.next_op += 1
 
@@ -294,7 +300,7 @@ def test_a_call_that_ends_late_does_not_undo_a_later_success() -> None:
     story = healed_with_leader()
     story.calls(WRITE, OK, at=(0,))
     old = CallInFlight(0, WRITE, 0, due=Nanos(SECOND), deadline=Nanos(SECOND))
-    story.tracker.record_call(old, OK, story.now, node=0, is_injecting=False)
+    story.tracker.record_call(old, OK, story.now, node=0, is_injecting=False, is_from_workload=True)
     story.fail_beyond_deadline(WRITE)
     assert story.violation() is None
 
@@ -781,7 +787,9 @@ def test_an_answer_that_is_late_is_a_failure_even_if_it_has_changed_nothing() ->
     story.calls(SWAP, SWAPPED, at=(0,))
     story.heal()
     late = CallInFlight(story.next_op, SWAP, 0, due=story.now, deadline=Nanos(SECOND))
-    story.tracker.record_call(late, NOT_SWAPPED, story.now, node=0, is_injecting=False)
+    story.tracker.record_call(
+        late, NOT_SWAPPED, story.now, node=0, is_injecting=False, is_from_workload=True
+    )
     assert story.awaits_calls()
 
 
