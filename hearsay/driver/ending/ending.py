@@ -19,7 +19,7 @@ from hearsay.driver.outbox import Outbox
 from hearsay.driver.process_pool import ProcessPool
 from hearsay.driver.read_back import ReadBack
 from hearsay.driver.run_state import RETRY_INTERVAL, Phase, RunState, Waiting
-from hearsay.histories.calls.call import Ok, Outcome
+from hearsay.histories.calls.call import Outcome
 from hearsay.histories.calls.op_classes import kind_of
 from hearsay.histories.cluster.event import LagChecked, Wait
 from hearsay.histories.op import FOREVER, ProcessId
@@ -114,8 +114,8 @@ class Ending:
         """Record the end of a call, which ``node`` has answered if it has succeeded."""
         if self._recovery_calls is not None:
             self._recovery_calls.record_call(process, outcome)
-        elif self._final_reads is not None and type(outcome) is Ok:
-            self._final_reads.record_answer(call, outcome, node)
+        elif self._final_reads is not None:
+            self._final_reads.record_call(call, outcome, node)
 
     def record_connectivity(self, error: str | None) -> None:
         # A node that stays down would fill the report with sixty equal lines.

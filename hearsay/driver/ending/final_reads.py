@@ -16,7 +16,7 @@ from hearsay.driver.options import DriverOptions
 from hearsay.driver.process_pool import ProcessPool
 from hearsay.driver.read_back import ReadBack
 from hearsay.driver.run_state import RETRY_INTERVAL, RunState, Waiting
-from hearsay.histories.calls.call import Ok
+from hearsay.histories.calls.call import Ok, Outcome
 from hearsay.histories.journal.pairing import pair_events
 from hearsay.workloads.generators.base import Phases
 from hearsay.workloads.generators.final_reads import read_all
@@ -24,6 +24,12 @@ from hearsay.workloads.generators.final_reads import read_all
 # All times here are guesses.
 FUTILE_ROUND_NS: Final = SECOND
 """A round gets only this long if no answer is to be expected, so that a failed run ends soon."""
+
+MALFORMED_ROUND_NS: Final = 5 * SECOND
+"""A round ends after this time if it gets nothing but malformed answers.
+
+Most workloads give up sooner, but a queue is drained until it is empty.
+"""
 
 LAG_PAUSE_MIN_NS: Final = SECOND // 2
 """The first pause before reads that lack a write are repeated.  Later pauses about double."""
@@ -69,6 +75,8 @@ class FinalReads:
         self._limit = limit
         self._is_last = is_last
         self._has_served_read = has_served_read
+        self._has_answer = False
+        self._is_given_up = False
         self._first_round_began = self._round_began = state.now
         # A system that keeps showing new writes gets twice its time for recovery, and no more.
         self._progress = ReadingProgress(
@@ -112,7 +120,15 @@ class FinalReads:
         if not self._is_last:
             self.evidence_until = state.now
 
-    def record_answer(self, call: CallInFlight, outcome: Ok, node: str) -> None:
+    def record_call(self, call: CallInFlight, outcome: Outcome, node: str) -> None:
+        """Record the end of a final read, which ``node`` has answered if it has succeeded."""
+        if type(outcome) is Ok:
+            self._record_answer(call, outcome, node)
+        elif not self._has_answer and self._state.now >= self._round_began + MALFORMED_ROUND_NS:
+            self._is_given_up = self._recovery.gets_only_malformed_answers(call.call)
+
+    def _record_answer(self, call: CallInFlight, outcome: Ok, node: str) -> None:
+        self._has_answer = True
         now, progress = self._state.now, self._progress
         ops_during_call = range(call.op, self._processes.next_op)
         progress.record(node, call.call, outcome, ops_during_call, now)
@@ -130,6 +146,7 @@ class FinalReads:
     def _read_round(self, *, is_thorough: bool) -> Waiting:
         options, state = self._options, self._state
         self._round_began = state.now
+        self._is_given_up = False
         duration_ns = FUTILE_ROUND_NS if self._is_futile() else options.final_max
         state.deadline = Nanos(state.now + duration_ns)
 
@@ -154,7 +171,7 @@ class FinalReads:
         of_unknown_transactions = read_all(self._read_back.joint_reads())
         reads = Phases((of_unknown_transactions, caller.new_final_generator()))
         caller.switch_to(reads, repeats_reads=is_thorough)
-        while not self._state.has_expired:
+        while not (self._state.has_expired or self._is_given_up):
             caller.invoke_due(timeout_min_ns=self._thorough_timeout_ns() if is_thorough else 0)
             if caller.is_exhausted:
                 break

@@ -48,6 +48,8 @@ class Need:
         failures: The operations that have failed at each node since then.
         unserved_own_calls: For each node, the start times of those calls of its own clients since
             healing that it has not served.  They failed, or the clients took them to another node.
+        excused_nodes: The nodes that count as serving, although their latest answer was malformed.
+            That answer is a violation already, so waiting for a better one adds nothing.
     """
 
     service: OpClass
@@ -60,6 +62,7 @@ class Need:
     served: dict[int, int] = field(default_factory=dict)
     failures: dict[int, deque[Failure]] = field(default_factory=dict)
     unserved_own_calls: dict[int, list[Nanos]] = field(default_factory=dict)
+    excused_nodes: set[int] = field(default_factory=set)
     _unchanged: Counter[int] = field(default_factory=Counter)
     """The number of answers in a row at each node that have changed nothing."""
 
@@ -77,6 +80,7 @@ class Need:
     ) -> None:
         """Note that the operation ``op`` has ended at ``node``."""
         self.tried_op = op
+        self.excused_nodes.discard(node)
         # A node that cannot write may still answer a compare-and-set that finds another value.
         if is_served and not has_effect:
             self._unchanged[node] += 1
@@ -96,8 +100,8 @@ class Need:
             series.append(Failure(op, began, first_began))
 
     def serving_nodes(self, first_op: int) -> set[int]:
-        """Return the nodes that have served an operation from ``first_op`` on."""
-        return {node for node, op in self.served.items() if op >= first_op}
+        """Return the nodes that have served an operation from ``first_op`` on, or are excused."""
+        return {node for node, op in self.served.items() if op >= first_op} | self.excused_nodes
 
     def failing_nodes(self, since: Nanos) -> set[int]:
         """Return the nodes whose latest call has failed, and began at ``since`` or later."""

@@ -30,7 +30,6 @@ from tests.hearsay.driver.fake_store import (
     Request,
 )
 from tests.hearsay.driver.short_run import calls_in
-from tests.tiers import deep_after
 
 GROUP_READ = Txn("", (Read("k"), Read("other")))
 
@@ -60,7 +59,8 @@ def test_single_reads_of_the_read_back_are_not_demanded_of_a_workload_that_reads
     assert len(calls_in(store.run, Phase.RECOVERING)) <= 2 * OTHER_CALLS_MAX
 
 
-@pytest.mark.parametrize("until", deep_after(0, [HEALED_AT, HEALED_AT + RECOVERY_MAX - SECOND]))
+@pytest.mark.deep
+@pytest.mark.parametrize("until", [HEALED_AT, HEALED_AT + RECOVERY_MAX - SECOND])
 @pytest.mark.parametrize("workload", WORKLOADS)
 def test_no_stock_workload_is_blamed_for_calls_that_have_ceased(workload: str, until: int) -> None:
     """Each kind of call is served once, and then refused until the system has recovered."""
@@ -94,6 +94,7 @@ class ClaimsThenWrites(Workload):
         yield from (Write("k", number) for number in count())
 
 
+@pytest.mark.deep
 def test_a_kind_that_the_workload_gave_up_during_a_fault_is_not_demanded() -> None:
     store = FakeStore(refusing(FAULT_AT, until=HEALED_AT - 100 * MS), ClaimsThenWrites())
     assert store.result() == "valid"
