@@ -20,6 +20,7 @@ from benchmarks.simulated_polls import SimulatedPolling
 from hearsay.base.garbage_collection import relax_gc
 from hearsay.built_in_cluster.simulated.audits import AUDITS
 from hearsay.built_in_cluster.simulated.checks import trace_checks
+from hearsay.built_in_cluster.simulated.guarantees import guarantees_of
 from hearsay.built_in_cluster.simulated.plan import SimulatedPlan
 from hearsay.built_in_cluster.simulated.run import SimulationResult, simulate
 from hearsay.checker.interface.base import Budget
@@ -79,7 +80,7 @@ def levels_that_object(plan: SimulatedPlan) -> set[str]:
     """Simulate ``plan``, and return the levels whose evidence makes the run invalid."""
     run, polls = polled(plan)
     verdicts = run.verdicts(Budget())
-    of_traces = trace_checks(run.events, run.traces, plan.simulation, Budget())
+    of_traces = trace_checks(run.events, run.traces, guarantees_of(plan.simulation), Budget())
     del verdicts[AUDITS]  # They are no level, since only a simulation has them.
     by_level: dict[str, list[Verdict | None]] = {
         "clients": [verdict for name, verdict in verdicts.items() if name not in of_traces],

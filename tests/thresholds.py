@@ -38,7 +38,7 @@ THRESHOLDS: Final[dict[str, tuple[int, int]]] = {
     "histories.formats.tools.jepsen_log._BATCH_LINES": (1, _NEVER),
     "histories.formats.syntax.text_file.BLOCK_BYTES": (64, 2**24),
     "histories.formats.syntax.edn._CACHE_ENTRIES_MAX": (0, _NEVER),
-    "histories.journal.journal._BLOCK_BYTES": (1, 2**24),
+    "histories.journal.lines._BLOCK_BYTES": (1, 2**24),
 }
 """The low and the high value of each threshold."""
 

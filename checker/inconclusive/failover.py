@@ -13,6 +13,7 @@ from typing import Final
 
 from msgspec import UNSET, Struct
 
+from hearsay.base.units import SECOND
 from hearsay.checker.verdicts.causes import Cause
 from hearsay.checker.verdicts.reasons import reasons_of
 from hearsay.checker.verdicts.verdict import Inconclusive
@@ -24,6 +25,10 @@ from hearsay.histories.cluster.fault_effects import Effect, effects_of
 from hearsay.histories.cluster.roles import Roles
 from hearsay.histories.history import History, is_power_loss
 from hearsay.histories.text.formatting import format_count
+
+LONG_ATTEMPT_NS: Final = 10 * SECOND
+MANY_ATTEMPTS: Final = 5
+"""Runs without a limit for stalls were made to show a failover in such a time, or so many tries."""
 
 NEVER_ELECTED: Final = "no leader was ever elected"
 UNSEEN_FAILOVER: Final = (
@@ -114,6 +119,19 @@ def check_standby_took_over(attempts: Sequence[FailoverAttempt]) -> Inconclusive
     """Return a verdict if faults hit a leader that has one standby, and that never took over."""
     in_pair = [attempt for attempt in attempts if not attempt.leaves_majority]
     message = explain_missing_failover(in_pair)
+    return Inconclusive(Cause.NO_FAILOVER, message) if message else None
+
+
+def check_majority_took_over(attempts: Sequence[FailoverAttempt]) -> Inconclusive | None:
+    """Return a verdict if long or many attempts caused no failover, in a run that allows any stall.
+
+    n0 leads and is paused for 12 s, and nobody takes over.  Usually ``stalls`` judges that, but a
+    stored run may have no limit for stalls.  It has then tested no failover, and is not valid.
+    """
+    has_long_attempt = any(attempt.duration_ns >= LONG_ATTEMPT_NS for attempt in attempts)
+    if not has_long_attempt and len(attempts) < MANY_ATTEMPTS:
+        return None
+    message = explain_missing_failover(attempts)
     return Inconclusive(Cause.NO_FAILOVER, message) if message else None
 
 

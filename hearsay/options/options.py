@@ -13,7 +13,6 @@ from dataclasses import dataclass, replace
 from pathlib import Path
 from typing import Annotated, Any, Final, TypeAlias, get_args, get_type_hints
 
-import msgspec
 from msgspec import NODEFAULT, Struct, structs
 
 from hearsay.base.seeds import derive_rng
@@ -331,7 +330,7 @@ class RunOptions(Struct, frozen=True, kw_only=True):
             group=CLIENTS,
             parser=ASSIGNMENT_TEXTS,
         ),
-    ] = msgspec.field(default={}, name="options")
+    ] = {}
     bug: Annotated[
         str | None,
         RunOption(

@@ -13,7 +13,11 @@ from hearsay.analysis.diagnosis.messages import Messages
 from hearsay.analysis.inspector import call_inspector
 from hearsay.analysis.stored_run import Analysis
 from hearsay.base.errors import BadInput, ReportError
-from hearsay.base.files import read_json, wrap_os_errors, write_atomically
+from hearsay.base.files import wrap_os_errors, write_atomically
+from hearsay.base.stored_data import formats
+from hearsay.base.stored_data.documents import (
+    read_document,
+)
 from hearsay.base.units import SECOND, Nanos
 from hearsay.base.user_errors import UserCodeFailed
 from hearsay.checker.liveness.stalls import STALLS
@@ -111,10 +115,12 @@ def _inspect(run: RunDirectory, analysis: Analysis) -> tuple[Analysis, Messages,
 
 
 def _save(store: RunStore, run: RunDirectory, analysis: Analysis) -> str:
-    """Write the run's verdict file. Return "", or an error message if the store is read-only."""
+    """Write the run's verdict file. Return "", or why that is not allowed."""
     try:
         write_verdicts(run.verdict, analysis.verdicts, analysis.warning_texts, analysis.metrics)
         store.record_verdict(run, analysis.verdict)
+    except BadInput as error:  # A newer Hearsay has checked the run, and its verdict must stay.
+        return str(error)
     except OSError as error:
         if error.errno not in _READ_ONLY_ERRNOS:
             raise
@@ -232,7 +238,7 @@ def _bisection(run: RunDirectory, analysis: Analysis) -> tuple[Bisection | None,
     if not run.bisection.exists():
         return None, None
     try:
-        bisection = read_json(run.bisection, Bisection)
+        bisection = read_document(run.bisection, formats.BISECTION, Bisection)
         if (interval_ns := bisection.interval_ns()) is None:
             return bisection, None
         found = {

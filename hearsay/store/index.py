@@ -19,15 +19,23 @@ from typing import Final, NamedTuple
 from msgspec import Struct
 
 from hearsay.base.errors import BadInput, EnvironmentFailure
-from hearsay.base.files import confined, read_json
+from hearsay.base.files import confined
+from hearsay.base.stored_data import formats
+from hearsay.base.stored_data.documents import (
+    read_document,
+)
 from hearsay.base.wall_clock import utc_now
 from hearsay.nemesis.kinds.kinds import is_usual_variant, variants_of, without_variant
 from hearsay.store.store import CAMPAIGNS, SCHEDULES, RunDirectory
 from hearsay.workloads.aliases import WORKLOAD_ALIASES
 
 FILE_NAME: Final = ".hearsay-index.sqlite"
-SCHEMA_VERSION: Final = 7
-"""The schema version of the SQLite table of runs. A table of another version is rebuilt."""
+SCHEMA_VERSION: Final = 7 + formats.RUN.version + formats.VERDICT.version
+"""The version of the SQLite table of runs; a table of another version is rebuilt.
+
+It grows with the formats that the rows are made of, because a run that an older Hearsay has listed
+as unreadable may be readable now.
+"""
 
 UNCHECKED: Final = "not checked"
 UNREADABLE: Final = "unreadable"
@@ -409,7 +417,7 @@ def _read_summary(run: RunDirectory, name: str) -> RunSummary:
         simulated=record.is_simulated,
         verdict=result.verdict,
         sentence=result.sentence,
-        description=result.description or result.sentence,  # Older runs have none.
+        description=result.description,
         found=_anomaly_labels(result.checkers),
         campaign=record.campaign,
         size=size_bytes,
@@ -419,7 +427,7 @@ def _read_summary(run: RunDirectory, name: str) -> RunSummary:
 def _read_result(run: RunDirectory) -> _StoredResult:
     if not run.verdict.exists():
         return _StoredResult(verdict=UNCHECKED, sentence="")
-    return read_json(confined(run.verdict), _StoredResult)
+    return read_document(confined(run.verdict), formats.VERDICT, _StoredResult)
 
 
 def _anomaly_labels(checkers: tuple[_StoredCheck, ...]) -> tuple[str, ...]:

@@ -29,6 +29,7 @@ def new_record(
     clock_origin_ns: int,
     *,
     simulation: object = None,
+    guarantees: object = None,
     script: Script | None = None,
     campaign: str = "",
 ) -> RunRecord:
@@ -43,6 +44,7 @@ def new_record(
         commit=git_commit(),
         clock_origin_ns=clock_origin_ns,
         world=msgspec.to_builtins(simulation, str_keys=True),
+        guarantees=msgspec.to_builtins(guarantees),
         script=script,
         campaign=campaign,
         system_place=absolute_import_path(options.system, "system") if is_users_system else "",

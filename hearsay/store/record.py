@@ -2,14 +2,12 @@
 
 from __future__ import annotations
 
-from typing import Any, Final
+from typing import Any
 
-from msgspec import Struct, field
+from msgspec import Struct
 
 from hearsay.options.options import RunOptions
 from hearsay.workloads.generators.scripted import ScriptedCall
-
-SCHEMA_VERSION: Final = 2
 
 
 class Script(Struct, frozen=True, kw_only=True):
@@ -36,6 +34,8 @@ class RunRecord(Struct, frozen=True, kw_only=True):
             times in traces use that clock.
         world: The settings of the simulation, which only the simulator reads; ``None`` for a
             live run.
+        guarantees: What the checks of a simulated run may demand of its cluster.  They are stored,
+            so that a later simulator cannot change the verdict.
         script: The calls that replaced those of the workload, if any.
         campaign: The campaign that the run belongs to ("nightly/20261128T021700Z"), or empty.
         system_place: The system's name with an absolute path, if it is in a file; else empty.
@@ -43,8 +43,7 @@ class RunRecord(Struct, frozen=True, kw_only=True):
         repository: The top of the git repository around that, or empty.
     """
 
-    schema_version: int = SCHEMA_VERSION
-    options: RunOptions = field(name="config")
+    options: RunOptions
     command: str
     arguments: tuple[str, ...]
     started: str
@@ -52,6 +51,7 @@ class RunRecord(Struct, frozen=True, kw_only=True):
     commit: str | None
     clock_origin_ns: int
     world: dict[str, Any] | None = None
+    guarantees: dict[str, Any] | None = None
     script: Script | None = None
     campaign: str = ""
     system_place: str = ""

@@ -32,12 +32,16 @@ from hearsay.base.files import (
     confined,
     is_inside,
     read_input,
-    read_json,
     short_path,
     wrap_os_errors,
     write_atomically,
 )
 from hearsay.base.spelling import did_you_mean
+from hearsay.base.stored_data import formats
+from hearsay.base.stored_data.documents import (
+    read_document,
+    write_document,
+)
 from hearsay.checker.verdicts.verdict import Valid, Verdict, combine
 from hearsay.histories.cluster.assertions import ASSERTIONS_SUFFIX
 from hearsay.histories.journal.messages import MESSAGES_FILE
@@ -47,7 +51,7 @@ from hearsay.nemesis.schedules import schedule as schedules
 from hearsay.nemesis.schedules.schedule import Schedule
 from hearsay.options.options import DEFAULT_STORE, RunOptions
 from hearsay.store import own_runs
-from hearsay.store.record import SCHEMA_VERSION, RunRecord
+from hearsay.store.record import RunRecord
 from hearsay.store.verdict_file import read_verdicts
 
 LATEST = "latest"
@@ -206,16 +210,14 @@ class RunDirectory:
 
     def read_record(self) -> RunRecord:
         """Read ``run.json``; raise ``BadInput`` if it is missing, malformed or too new."""
-        record = read_json(self.record, RunRecord, SCHEMA_VERSION)
+        record = read_document(self.record, formats.RUN, RunRecord)
         if self.local_options is None:
             return record
         return msgspec.structs.replace(record, options=self.local_options, system_place="")
 
     def write_record(self, record: RunRecord) -> None:
         """Write ``run.json`` of a run that the user makes; raise ``OSError`` if that fails."""
-        write_atomically(
-            self.record, msgspec.json.format(msgspec.json.encode(record), indent=2) + b"\n"
-        )
+        write_document(self.record, formats.RUN, record)
         own_runs.remember(self.record, record)
 
     def write_test(self, source: str) -> None:

@@ -13,8 +13,19 @@ from pathlib import Path
 import msgspec
 
 from hearsay.base.errors import BadInput
-from hearsay.base.files import open_input, read_json, wrap_os_errors
+from hearsay.base.files import open_input, wrap_os_errors
+from hearsay.base.stored_data import formats
+from hearsay.base.stored_data.documents import (
+    read_document,
+    write_document,
+)
 from hearsay.store.store import RunDirectory
+
+
+class TraceDigests(msgspec.Struct, frozen=True):
+    """The contents of ``traces.json``; ``modified_traces`` explains the names of the traces."""
+
+    digests: dict[str, str]
 
 
 def write_trace_digests(run: RunDirectory) -> None:
@@ -25,7 +36,7 @@ def write_trace_digests(run: RunDirectory) -> None:
     """
     with wrap_os_errors(run.path):
         digests = {node: _blake2b_digest(path) for node, path in _trace_files(run).items()}
-        run.trace_digests.write_bytes(msgspec.json.encode(digests) + b"\n")
+        write_document(run.trace_digests, formats.TRACE_DIGESTS, TraceDigests(digests))
 
 
 def modified_traces(run: RunDirectory, names: Collection[str]) -> Iterator[str]:
@@ -42,7 +53,7 @@ def modified_traces(run: RunDirectory, names: Collection[str]) -> Iterator[str]:
     """
     if not run.trace_digests.exists():
         return
-    digests = read_json(run.trace_digests, dict[str, str])
+    digests = read_document(run.trace_digests, formats.TRACE_DIGESTS, TraceDigests).digests
     traces = _trace_files(run)
     for name, digest in digests.items():
         if name in names and (name not in traces or _blake2b_digest(traces[name]) != digest):

@@ -4,14 +4,19 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 from pathlib import Path
-from typing import Final, assert_never
+from typing import assert_never
 
-import msgspec
 from msgspec import UNSET, Struct, UnsetType
 
 from hearsay.base.errors import BadInput
 from hearsay.base.exit_codes import ExitCode
-from hearsay.base.files import confined, read_json, write_atomically
+from hearsay.base.files import confined
+from hearsay.base.stored_data import formats
+from hearsay.base.stored_data.documents import (
+    indented,
+    read_document,
+    write_document,
+)
 from hearsay.checker.metrics.metrics import NO_METRICS, Metric
 from hearsay.checker.verdicts.anomalies import headline_of
 from hearsay.checker.verdicts.causes import RULES, Cause
@@ -28,8 +33,6 @@ from hearsay.checker.verdicts.verdict import (
     is_user_error,
 )
 from hearsay.histories.text.formatting import capitalize
-
-SCHEMA_VERSION: Final = 1
 
 
 class _StoredVerdict(Struct, frozen=True, kw_only=True, omit_defaults=True):
@@ -55,8 +58,7 @@ class _StoredVerdict(Struct, frozen=True, kw_only=True, omit_defaults=True):
     invariants: InvariantScope | None = None
 
 
-class _VerdictFile(Struct, frozen=True, kw_only=True):
-    schema_version: int
+class VerdictFile(Struct, frozen=True, kw_only=True):
     verdict: str
     sentence: str
     description: str = ""
@@ -104,9 +106,10 @@ def write_verdicts(
     """Write ``verdict.json``.
 
     Raises:
+        BadInput: There is one of an unknown version already.
         OSError: The file cannot be written.
     """
-    write_atomically(path, encode_verdicts(verdicts, warnings, metrics) + b"\n")
+    write_document(path, formats.VERDICT, _to_file(verdicts, warnings, metrics))
 
 
 def encode_verdicts(
@@ -115,9 +118,14 @@ def encode_verdicts(
     metrics: Mapping[str, Metric] = NO_METRICS,
 ) -> bytes:
     """Return the contents of ``verdict.json``, indented for people."""
+    return indented(formats.VERDICT, _to_file(verdicts, warnings, metrics)).rstrip()
+
+
+def _to_file(
+    verdicts: Mapping[str, Verdict], warnings: tuple[str, ...], metrics: Mapping[str, Metric]
+) -> VerdictFile:
     combined = combine(verdicts.values())
-    file = _VerdictFile(
-        schema_version=SCHEMA_VERSION,
+    return VerdictFile(
         verdict=verdict_name(combined),
         sentence=verdict_message(combined),
         description=describe_verdict(combined),
@@ -126,12 +134,11 @@ def encode_verdicts(
         metrics=dict(metrics) or UNSET,
         checkers=tuple(_to_stored(name, verdict) for name, verdict in verdicts.items()),
     )
-    return msgspec.json.format(msgspec.json.encode(file), indent=2)
 
 
 def read_verdicts(path: Path) -> dict[str, Verdict]:
     """Read ``verdict.json``; raise ``BadInput`` if it is malformed or of an unknown version."""
-    file = read_json(confined(path), _VerdictFile, SCHEMA_VERSION)
+    file = read_document(confined(path), formats.VERDICT, VerdictFile)
     return {stored.checker: _from_stored(path, stored) for stored in file.checkers}
 
 

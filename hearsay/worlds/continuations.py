@@ -9,12 +9,16 @@ from functools import partial
 from itertools import takewhile, zip_longest
 from pathlib import Path
 
-import msgspec
 from msgspec import structs
 
 from hearsay.base import mounts
 from hearsay.base.errors import BadInput, EnvironmentFailure
-from hearsay.base.files import wrap_os_errors, write_atomically
+from hearsay.base.files import wrap_os_errors
+from hearsay.base.stored_data import formats
+from hearsay.base.stored_data.documents import (
+    require_known_version,
+    write_document,
+)
 from hearsay.histories.cluster.event import FaultBegan, JournalHeader, main_phase_start_ns
 from hearsay.histories.journal.journal import encode_event, read_journal
 from hearsay.histories.text.formatting import format_seconds
@@ -127,6 +131,7 @@ def bisect(
     limits = (BranchPoint(continuations.start_ns), BranchPoint(continuations.end_ns))
     state = Bisection(anomaly=anomaly, points=limits)
     file = continuations.original.bisection
+    require_known_version(file, formats.BISECTION)
     with (
         scratch_dir(store) as scratch,
         Pool(
@@ -140,7 +145,7 @@ def bisect(
             for _, (outcome, last_fault_ns) in pool.imap_unordered(attempts):
                 state = state.with_outcome(branch.at_ns, outcome, last_fault_ns)
             with wrap_os_errors(file):
-                write_atomically(file, msgspec.json.format(msgspec.json.encode(state)) + b"\n")
+                write_document(file, formats.BISECTION, state)
             yield state.point_at(branch.at_ns)
 
 

@@ -41,7 +41,12 @@ def make_run[P: Plan](
     run: RunDirectory | None = None
 
     def create_run(
-        executed_plan: Plan, /, *, clock_origin_ns: int, simulation: object
+        executed_plan: Plan,
+        /,
+        *,
+        clock_origin_ns: int,
+        simulation: object,
+        guarantees: object = None,
     ) -> RunDirectory:
         nonlocal run
         arguments = () if campaign else tuple(sys.argv[1:])
@@ -51,6 +56,7 @@ def make_run[P: Plan](
             arguments,
             clock_origin_ns,
             simulation=simulation,
+            guarantees=guarantees,
             script=executed_plan.script,
             campaign=campaign,
         )

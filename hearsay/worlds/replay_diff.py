@@ -8,9 +8,11 @@ from pathlib import Path
 from typing import NamedTuple
 
 from hearsay.base.files import digest_of
+from hearsay.base.stored_data import formats
 from hearsay.base.units import MS
 from hearsay.histories.cluster.event import JournalHeader
 from hearsay.histories.journal.journal import read_journal
+from hearsay.histories.journal.lines import upgraded_line, version_in
 from hearsay.store.store import RunDirectory
 from hearsay.worlds.live.deterministic.kernel import find_kernel
 from hearsay.worlds.live.deterministic.machine_record import read_machine
@@ -41,6 +43,8 @@ def first_difference(
     for file in files:
         name = file.relative_to(original.path)
         original_lines, replayed_lines = _lines_of(file), _lines_of(replay.path / name)
+        if file == original.journal:
+            original_lines = _in_todays_format(original_lines, file)
         if until_ns is not None:
             # The replay must have the lines that were certainly written by then.  If it has more,
             # they must match too.
@@ -59,6 +63,16 @@ def _lines_of(file: Path) -> list[str]:
     if not file.exists():
         return []
     return file.read_text(encoding="utf-8", errors="replace").splitlines()
+
+
+def _in_todays_format(journal: list[str], file: Path) -> list[str]:
+    """Convert the lines of a journal, so that an older format does not count as a difference."""
+    lines = [line.encode() for line in journal]
+    version = version_in(lines[0], formats.JOURNAL, str(file)) if lines else 0
+    return [
+        upgraded_line(line, formats.JOURNAL, version, str(file), number).decode()
+        for number, line in enumerate(lines, start=1)
+    ]
 
 
 def journal_lag_ns(run: RunDirectory) -> int:

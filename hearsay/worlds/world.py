@@ -38,8 +38,10 @@ RANDOM: Final = "random"
 
 
 class CreateRun(Protocol):
-    def __call__(self, plan: Plan, /, *, clock_origin_ns: int, simulation: object) -> RunDirectory:
-        """Create a run's directory; ``simulation`` has the simulator's settings, if it is one."""
+    def __call__(
+        self, plan: Plan, /, *, clock_origin_ns: int, simulation: object, guarantees: object = None
+    ) -> RunDirectory:
+        """Create a run's directory; only a simulated run has the last two arguments."""
 
 
 class PlanExecutor[P: Plan](Protocol):

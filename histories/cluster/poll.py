@@ -1,7 +1,8 @@
 """What nodes answer when they are asked for their status or their log, and how a run stores it.
 
-A run's ``polls.jsonl`` has one ``NodePoll`` on each line.  The polls of one node are in the order
-in which it was asked, and never overlap; those of different nodes are not simultaneous.
+A run's ``polls.jsonl`` has one ``NodePoll`` on each line after its version.  The polls of one node
+are in the order in which it was asked, and never overlap; those of different nodes are not
+simultaneous.
 """
 
 from __future__ import annotations
@@ -12,7 +13,7 @@ from collections.abc import Sequence
 from operator import attrgetter
 from typing import TYPE_CHECKING, Final, TypeAlias
 
-from msgspec import Struct, field
+from msgspec import Struct
 
 from hearsay.base.units import Nanos
 
@@ -80,8 +81,8 @@ class _Poll(Struct, frozen=True, kw_only=True, tag_field="poll"):
     """
 
     node: str
-    incarnation: int = field(name="life")
-    requested: Nanos = field(name="asked")
+    incarnation: int
+    requested: Nanos
     answered: Nanos
 
 

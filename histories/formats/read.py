@@ -14,6 +14,8 @@ from typing import Final
 
 import msgspec
 
+from hearsay.base.stored_data import formats
+from hearsay.base.stored_data.format import UnknownVersion
 from hearsay.histories.cluster.event import Event, JournalHeader
 from hearsay.histories.errors import MalformedHistory
 from hearsay.histories.formats.assembly import Reading, count_unknown_fields
@@ -202,9 +204,10 @@ def read_header(path: Path) -> JournalHeader | None:
     if line.startswith(EXPORT_PREFIX):
         return parse_header(line)
     try:
-        return msgspec.json.decode(line, type=JournalHeader)
-    except msgspec.DecodeError, RecursionError:
-        return None
+        header: JournalHeader = formats.JOURNAL.decode(line.encode(), JournalHeader)
+    except UnknownVersion, msgspec.DecodeError, RecursionError:
+        return None  # Reading the whole file gives the error.
+    return header
 
 
 def _detect_format(source: TextFile, head: str) -> str:

@@ -16,6 +16,7 @@ import msgspec
 
 from hearsay.base.files import open_input
 from hearsay.base.spelling import suggest_choices
+from hearsay.base.stored_data import formats
 from hearsay.histories.cluster.partial_trace import (
     EVENT_TYPES,
     PartialEvent,
@@ -24,7 +25,7 @@ from hearsay.histories.cluster.partial_trace import (
 )
 from hearsay.histories.cluster.poll import normalize_role
 from hearsay.histories.errors import MalformedHistory
-from hearsay.histories.journal.journal import decode_line, numbered_lines
+from hearsay.histories.journal.lines import decode_line, stored_lines
 
 RESTART_MARKER: Final = b'\n{"type":"booted"}\n'
 """What Hearsay adds to a trace before it restarts the node; it also ends a torn line."""
@@ -81,7 +82,7 @@ def read_partial_trace(path: Path, node: str) -> PartialTrace:
             return decode(rest) if rest else None
         return _parse_event(fields, node, file, number, unknown_fields)
 
-    for number, line in numbered_lines(path):
+    for number, line in stored_lines(path, formats.TRACE):
         text = line.strip(_PADDING)
         if text and (step := decode_line(decode, text, file, number)):
             steps.append(step)

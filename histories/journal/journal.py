@@ -10,7 +10,6 @@ import os
 from collections.abc import Callable, Iterable, Iterator
 from contextlib import suppress
 from functools import cache
-from io import BytesIO
 from pathlib import Path
 from types import TracebackType
 from typing import Final, Self
@@ -19,22 +18,24 @@ import msgspec
 from msgspec import Struct
 from msgspec.structs import replace
 
-from hearsay.base.files import open_input
+from hearsay.base.stored_data import formats
 from hearsay.histories.calls.json_values import convert, to_json
-from hearsay.histories.cluster.event import SCHEMA_VERSION, Completed, Event, Invoked, JournalHeader
+from hearsay.histories.cluster.event import Completed, Event, Invoked, JournalHeader
 from hearsay.histories.cluster.observation import Observation
 from hearsay.histories.cluster.poll import NodePoll
 from hearsay.histories.cluster.trace import NodeEvent
 from hearsay.histories.errors import MalformedHistory, UnreadableHistory, UnwritableHistory
-from hearsay.histories.journal.validation import parse_validation_error
-
-LINE_BYTES_MAX: Final = 16 * 2**20
-"""Longer lines are refused, so that an untrusted file cannot fill the memory; a guess."""
-
-_BLOCK_BYTES: Final = 2**16
-"""About this much is read and decoded at once; a guess."""
-_QUOTED_CHARS_MAX: Final = 60
-
+from hearsay.histories.journal.lines import (
+    LINE_BYTES_MAX,
+    append_lines,
+    blocks,
+    decode_line,
+    describe_torn_line,
+    lines_of,
+    stored_lines,
+    upgraded_line,
+    version_in,
+)
 
 _ENCODER: Final = msgspec.json.Encoder()
 
@@ -131,25 +132,22 @@ def read_journal(path: Path, progress: Callable[[int], None] = lambda _: None) -
     Raises:
         UnreadableHistory: The file cannot be opened or read.
         MalformedHistory: A complete line is not an event, the first line is not a ``JournalHeader``
-            event, or a newer version of Hearsay wrote the file. The error says where.
+            event, or the file's version is unknown. The error says where.
     """
     file = str(path)
     events: list[Event] = []
     unknown_fields: list[str] = []
     torn: str | None = None
-    for block in _blocks(path):
-        progress(len(block))
+    for block in _current_blocks(path, progress):
         # The first block always takes the slow way, which checks the header.
         if events and (decoded := _decode_block_fast(block)):
             events += decoded
             continue
 
-        for number, line in _lines(block, file, len(events) + 1):
+        for number, line in lines_of(block, file, first=len(events) + 1):
             if not line.endswith(b"\n"):
                 torn = describe_torn_line(number, line)
                 break
-            if number == 1:
-                _require_schema(line, file)
             event, unknown_in_line = decode_line(_decode_event, line, file, number)
             events.append(event)
             unknown_fields += unknown_in_line
@@ -163,6 +161,26 @@ def read_journal(path: Path, progress: Callable[[int], None] = lambda _: None) -
                     field="event",
                 )
     return Journal(tuple(events), torn, file, tuple(unknown_fields))
+
+
+def _current_blocks(path: Path, progress: Callable[[int], None]) -> Iterator[bytes]:
+    """Yield the lines of a journal in blocks, converted to today's format."""
+    file = str(path)
+    version: int | None = None
+    line_count = 0
+    for block in blocks(path):
+        progress(len(block))
+        version = version or version_in(block.partition(b"\n")[0], formats.JOURNAL, file)
+        if version == formats.JOURNAL.version:
+            yield block
+            continue
+
+        lines = [
+            upgraded_line(line, formats.JOURNAL, version, file, number)
+            for number, line in lines_of(block, file, first=line_count + 1)
+        ]
+        line_count += len(lines)
+        yield b"".join(lines)
 
 
 def _unknown_fields(line: bytes, reencoded: bytes) -> Iterable[str]:
@@ -197,7 +215,7 @@ def read_trace(path: Path) -> Trace:
     decoder: msgspec.json.Decoder[NodeEvent] = msgspec.json.Decoder(NodeEvent)
     file = str(path)
     events: list[NodeEvent] = []
-    for number, line in numbered_lines(path):
+    for number, line in stored_lines(path, formats.TRACE):
         if not line.endswith(b"\n"):
             return Trace(tuple(events), describe_torn_line(number, line), file)
         events.append(decode_line(decoder.decode, line, file, number))
@@ -207,8 +225,7 @@ def read_trace(path: Path) -> Trace:
 def append_poll(path: Path, poll: NodePoll) -> None:
     """Add ``poll`` to a file for ``read_polls``, creating it first.  Raises UnwritableHistory."""
     try:
-        with path.open("ab") as file:
-            file.write(_ENCODER.encode(poll) + b"\n")
+        append_lines(path, formats.POLLS, _ENCODER.encode(poll) + b"\n")
     except OSError as error:
         raise UnwritableHistory(str(path), error.strerror or str(error)) from error
 
@@ -221,26 +238,21 @@ def read_polls(path: Path) -> Iterator[NodePoll]:
         MalformedHistory: A finished line is not a poll.
     """
     decoder: msgspec.json.Decoder[NodePoll] = msgspec.json.Decoder(NodePoll)
-    for number, line in numbered_lines(path):
+    for number, line in stored_lines(path, formats.POLLS):
         if line.endswith(b"\n"):
             yield decode_line(decoder.decode, line, str(path), number)
 
 
-def numbered_lines(path: Path) -> Iterator[tuple[int, bytes]]:
-    """Yield the lines of a file with their newlines, numbered from 1.  Raises HistoryError."""
-    next_number = 1
-    for block in _blocks(path):
-        for number, line in _lines(block, str(path), next_number):
-            yield number, line
-            next_number = number + 1
-
-
 def read_observations(path: Path) -> list[Observation]:
-    """Return the lines that can be read; none for a run without this file."""
+    """Return the lines that can be read; none for a run without this file.
+
+    Raises:
+        MalformedHistory: The file's version is unknown.
+    """
     decoder: msgspec.json.Decoder[Observation] = msgspec.json.Decoder(Observation)
     found: list[Observation] = []
-    with suppress(OSError), open_input(path) as file:
-        for line in file:
+    with suppress(UnreadableHistory):
+        for _, line in stored_lines(path, formats.OBSERVATIONS):
             with suppress(ValueError, RecursionError):  # This must not cost a verdict.
                 found.append(decoder.decode(line))
     return found
@@ -288,27 +300,6 @@ def _decode_event(line: bytes) -> tuple[Event, Iterable[str]]:
     return event, _unknown_fields(line, reencoded)
 
 
-def _blocks(path: Path) -> Iterator[bytes]:
-    """Yield the file in blocks of whole lines; the last line may be torn or cut for its length."""
-    try:
-        with open_input(path) as stream:
-            while block := stream.read(_BLOCK_BYTES) + stream.readline(LINE_BYTES_MAX + 1):
-                yield block
-                if not block.endswith(b"\n"):
-                    return  # If a run is still writing, what follows would be half a line.
-    except OSError as error:
-        raise UnreadableHistory(str(path), error.strerror or str(error)) from error
-
-
-def _lines(block: bytes, file: str, first: int) -> Iterator[tuple[int, bytes]]:
-    for number, line in enumerate(BytesIO(block), start=first):
-        if len(line) > LINE_BYTES_MAX:
-            raise MalformedHistory(
-                f"the line is longer than {LINE_BYTES_MAX:,} bytes", file=file, line=number
-            )
-        yield number, line
-
-
 def _decode_block_fast(block: bytes) -> list[Event] | None:
     """Return the events of ``block`` if it is spelled exactly as Hearsay would write them.
 
@@ -320,53 +311,6 @@ def _decode_block_fast(block: bytes) -> list[Event] | None:
         return None
     is_our_spelling = len(block) <= LINE_BYTES_MAX and _ENCODER.encode_lines(events) == block
     return events if is_our_spelling and JournalHeader not in map(type, events) else None
-
-
-def decode_line[EventType](
-    decode: Callable[[bytes], EventType], line: bytes, file: str, number: int
-) -> EventType:
-    """Return ``decode(line)``; raise ``MalformedHistory``, with the location, on an error."""
-    try:
-        return decode(line)
-    except msgspec.ValidationError as error:
-        field, problem = parse_validation_error(error)
-        field_path = ".".join(map(str, field)) or None
-        raise MalformedHistory(problem, file=file, line=number, field=field_path) from error
-    except (msgspec.DecodeError, UnicodeDecodeError, RecursionError) as error:
-        raise MalformedHistory(
-            f"not JSON: {error}: {_quoted(line)}", file=file, line=number
-        ) from error
-
-
-class _Version(msgspec.Struct):
-    """The schema version from a journal's first line, readable in every version of the format."""
-
-    schema_version: int | None = None
-
-
-def _require_schema(line: bytes, file: str) -> None:
-    try:
-        version = msgspec.json.decode(line, type=_Version).schema_version
-    except msgspec.DecodeError, UnicodeDecodeError, RecursionError:
-        return  # decoding the line as an event gives the better error
-    if version is not None and version > SCHEMA_VERSION:
-        raise MalformedHistory(
-            f"a newer version of Hearsay wrote this journal (schema {version}); "
-            f"this version can read schemas up to {SCHEMA_VERSION}",
-            file=file,
-            line=1,
-            field="schema_version",
-        )
-
-
-def describe_torn_line(number: int, line: bytes) -> str:
-    """Describe an unfinished last line, for ``Journal.torn``."""
-    return f"line {number} is incomplete and was left out: {_quoted(line)}"
-
-
-def _quoted(line: bytes) -> str:
-    text = line.rstrip(b"\n").decode("utf-8", "backslashreplace")
-    return ascii(text if len(text) <= _QUOTED_CHARS_MAX else text[:_QUOTED_CHARS_MAX] + "...")
 
 
 @cache

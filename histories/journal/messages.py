@@ -1,7 +1,7 @@
 """The record of the messages that nodes, services and clients send each other.
 
 A run's ``messages.jsonl`` has one ``RecordedMessage`` on each line, in the order in which they
-arrived or were lost.  Its last line has the ``MessageCounts``.
+arrived or were lost.  Its first line has its version, and its last line the ``MessageCounts``.
 """
 
 from __future__ import annotations
@@ -16,8 +16,9 @@ import msgspec
 from msgspec import Struct
 
 from hearsay.base.files import open_input
+from hearsay.base.stored_data import formats
 from hearsay.histories.errors import UnwritableHistory
-from hearsay.histories.journal.journal import decode_line, numbered_lines
+from hearsay.histories.journal.lines import decode_line, stored_lines, version_in
 
 MESSAGES_FILE: Final = "messages.jsonl"
 
@@ -93,6 +94,7 @@ class MessageWriter:
         self._failure: OSError | None = None
         try:
             self._file = path.open("wb", buffering=_WRITE_BUFFER_BYTES)
+            self._file.write(formats.MESSAGES.version_line)
         except OSError as error:
             raise UnwritableHistory(str(path), error.strerror or str(error)) from error
 
@@ -151,14 +153,27 @@ def read_messages(path: Path) -> Iterator[RecordedMessage]:
         MalformedHistory: A finished line is not a message.
     """
     decoder: msgspec.json.Decoder[RecordedMessage] = msgspec.json.Decoder(RecordedMessage)
-    for number, line in numbered_lines(path):
+    for number, line in stored_lines(path, formats.MESSAGES):
         if line.endswith(b"\n") and not line.startswith(b"{"):  # Only the counts are an object.
             yield decode_line(decoder.decode, line, str(path), number)
 
 
 def read_counts(path: Path) -> MessageCounts | None:
-    """Return the counts; ``None`` if there is no such file, or its writer was never closed."""
-    with suppress(OSError, IndexError, ValueError, RecursionError), open_input(path) as file:
-        file.seek(max(0, path.stat().st_size - _COUNTS_BYTES_MAX))
-        return msgspec.json.decode(file.read().splitlines()[-1], type=MessageCounts)
+    """Return the counts; ``None`` if there is no such file, or its writer was never closed.
+
+    Raises:
+        MalformedHistory: The file's version is unknown.
+    """
+    try:
+        with open_input(path) as file:
+            first_line = file.readline(_COUNTS_BYTES_MAX)
+            file.seek(max(0, path.stat().st_size - _COUNTS_BYTES_MAX))
+            tail = file.read()
+    except OSError:
+        return None
+
+    version = version_in(first_line, formats.MESSAGES, str(path))
+    with suppress(IndexError, ValueError, RecursionError):
+        last_line = formats.MESSAGES.upgrade(tail.splitlines()[-1], version)
+        return msgspec.json.decode(last_line, type=MessageCounts)
     return None

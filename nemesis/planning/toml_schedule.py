@@ -17,6 +17,8 @@ from hearsay.base.durations import parse_nanos
 from hearsay.base.errors import BadField
 from hearsay.base.names import FieldPath, NodeId
 from hearsay.base.spelling import suggest_choices
+from hearsay.base.stored_data import formats
+from hearsay.base.stored_data.format import VERSION_FIELD, UnknownVersion
 from hearsay.base.toml_lines import MalformedToml, line_of, parse
 from hearsay.base.units import SECOND, Nanos
 from hearsay.histories.journal.validation import parse_validation_error
@@ -89,7 +91,10 @@ def read(
 def write(schedule: Schedule) -> str:
     """Return the text of a schedule, which ``read`` accepts."""
     *steps, healing = schedule.steps
-    lines = [f"heal_at = {_format_time(healing.at_ns)}"]
+    lines = [
+        f"{VERSION_FIELD} = {formats.TOML_SCHEDULE.version}",
+        f"heal_at = {_format_time(healing.at_ns)}",
+    ]
     for step in steps:
         fields = {"at_ns": step.at_ns, "lasts_ns": step.duration_ns, **_fields(step.fault)}
         if isinstance(step.fault, Custom):
@@ -104,13 +109,19 @@ def write(schedule: Schedule) -> str:
 
 def _parse_document(text: str) -> Mapping[str, Any]:
     try:
-        document = parse(text)
+        written = parse(text)
     except MalformedToml as error:
         if error.field:
             raise _error(text, error.field, error.problem) from error
         raise MalformedSchedule(str(error)) from error
 
-    unknown = sorted(document.keys() - set(_TOP_LEVEL_KEYS))
+    try:
+        version = formats.TOML_SCHEDULE.known_version(written.get(VERSION_FIELD))
+    except UnknownVersion as error:
+        raise _error(text, (VERSION_FIELD,), str(error)) from error
+    document: Mapping[str, Any] = formats.TOML_SCHEDULE.migrate(written, version)
+
+    unknown = sorted(document.keys() - {*_TOP_LEVEL_KEYS, VERSION_FIELD})
     if unknown:
         advice = suggest_choices(unknown[0], _TOP_LEVEL_KEYS)
         raise _error(text, (unknown[0],), f"unknown field; {advice}")

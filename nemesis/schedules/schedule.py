@@ -10,6 +10,8 @@ from msgspec import Struct
 
 from hearsay.base.names import FieldPath, NodeId
 from hearsay.base.spelling import not_one_of
+from hearsay.base.stored_data import formats
+from hearsay.base.stored_data.format import UnknownVersion
 from hearsay.base.units import Nanos
 from hearsay.histories.journal.validation import parse_validation_error
 from hearsay.nemesis.errors import MalformedSchedule
@@ -17,7 +19,6 @@ from hearsay.nemesis.faults.fault import Fault, HealAll
 from hearsay.nemesis.faults.target import Named, TriggerNode
 from hearsay.nemesis.schedules.trigger import Trigger
 
-SCHEMA_VERSION: Final = 1
 STEPS_MAX: Final = 100_000
 TIME_MAX_NS: Final = 7 * 24 * 3600 * 1_000_000_000
 
@@ -71,7 +72,6 @@ class Schedule(Struct, frozen=True, kw_only=True):
         MalformedSchedule: A rule is broken.  The message names the step (from 0) and the field.
     """
 
-    schema_version: int = SCHEMA_VERSION
     steps: tuple[TimedFault, ...]
 
     def __post_init__(self) -> None:
@@ -146,23 +146,20 @@ def heal_at(at_ns: int) -> TimedFault:
 
 def encode(schedule: Schedule) -> bytes:
     """Return the schedule as JSON, indented for people.  ``decode`` returns an equal value."""
-    return msgspec.json.format(msgspec.json.encode(schedule), indent=2) + b"\n"
+    return msgspec.json.format(formats.SCHEDULE.encode(schedule), indent=2) + b"\n"
 
 
 def decode(text: bytes) -> Schedule:
     """Read a schedule that ``encode`` or a person wrote.
 
     Raises:
-        MalformedSchedule: The text is not JSON, has another version, or breaks a rule.  The message
-            names the step and the field.
+        MalformedSchedule: The text is not JSON, has an unknown version, or breaks a rule.  The
+            message names the step and the field.
     """
     try:
-        version = msgspec.json.decode(text, type=_Version).schema_version
-        if version != SCHEMA_VERSION:
-            raise MalformedSchedule(
-                f"schema_version: {version}, but this program reads only version {SCHEMA_VERSION}"
-            )
-        return msgspec.json.decode(text, type=Schedule)
+        schedule: Schedule = formats.SCHEDULE.decode(text, Schedule)
+    except UnknownVersion as error:
+        raise MalformedSchedule(str(error)) from error
     except msgspec.ValidationError as error:
         # The error of our own check says more than the one that msgspec wraps it in.
         if isinstance(error.__cause__, MalformedSchedule):
@@ -171,10 +168,7 @@ def decode(text: bytes) -> Schedule:
         raise MalformedSchedule(_with_location(field, problem)) from error
     except (msgspec.DecodeError, UnicodeDecodeError, RecursionError) as error:
         raise MalformedSchedule(f"not JSON: {error}") from error
-
-
-class _Version(Struct):
-    schema_version: int
+    return schedule
 
 
 def _with_location(field: FieldPath, problem: str) -> str:

@@ -11,7 +11,7 @@ from typing import Final
 from hearsay.base.wall_clock import monotonic_ns
 from hearsay.histories.calls.call import Call, Outcome
 from hearsay.histories.cluster.assertions import is_sdk_banner
-from hearsay.histories.journal.journal import LINE_BYTES_MAX
+from hearsay.histories.journal.lines import LINE_BYTES_MAX
 from hearsay.system_under_test.programs.client_lines import (
     READY_LINE,
     decode_answer,

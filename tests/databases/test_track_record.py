@@ -145,8 +145,8 @@ def test_a_run_with_other_faults_may_show_another_bug(
 ) -> None:
     (directory := tmp_path / "set" / "run").mkdir(parents=True)
     (directory / "verdict.json").write_text('{"verdict": "invalid", "checkers": []}')
-    config = {"faults": faults, "schedule": schedule}
-    (directory / "run.json").write_text(json.dumps({"config": config}))
+    options = {"faults": faults, "schedule": schedule}
+    (directory / "run.json").write_text(json.dumps({"options": options}))
     assert first_shown("invalid", tmp_path, under=("partition", "pause")) == second
 
 

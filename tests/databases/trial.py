@@ -144,5 +144,5 @@ def first_shown(
 
 
 def _sampled_kinds(run: Path) -> set[str]:
-    config = json.loads((run / "run.json").read_bytes())["config"]
-    return set() if config["schedule"] else {*config["faults"]}
+    options = json.loads((run / "run.json").read_bytes())["options"]
+    return set() if options["schedule"] else {*options["faults"]}

@@ -5,6 +5,7 @@ from __future__ import annotations
 from dataclasses import replace
 from pathlib import Path
 
+from hearsay.built_in_cluster.simulated.guarantees import guarantees_of
 from hearsay.built_in_cluster.simulated.run import SimulationResult
 from hearsay.store.provenance import new_record
 from hearsay.store.store import RunDirectory, RunStore
@@ -18,6 +19,12 @@ def without_audits(simulated: SimulationResult) -> SimulationResult:
 def store_run(store: Path, simulated: SimulationResult) -> RunDirectory:
     plan = simulated.plan
     record = new_record(
-        plan.options, "hearsay simulate", (), 0, simulation=plan.simulation, script=plan.script
+        plan.options,
+        "hearsay simulate",
+        (),
+        0,
+        simulation=plan.simulation,
+        guarantees=guarantees_of(plan.simulation),
+        script=plan.script,
     )
     return simulated.write(RunStore(store).create(record))

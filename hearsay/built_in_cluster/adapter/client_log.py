@@ -12,9 +12,11 @@ from typing import Final
 
 import msgspec
 
+from hearsay.base.stored_data import formats
 from hearsay.checker.verdicts.severity import Severity
 from hearsay.checker.verdicts.verdict import Anomaly, Observations, Verdict, conclude
 from hearsay.histories.history import History
+from hearsay.histories.journal.lines import decode_line, stored_lines
 from hearsay.system_under_test.gossip_raft.core.describe import body
 from hearsay.system_under_test.gossip_raft.core.messages import (
     LogEntries,
@@ -56,6 +58,8 @@ class ClientLog:
     def __init__(self, path: Path) -> None:
         path.parent.mkdir(parents=True, exist_ok=True)
         self._file = path.open("ab")
+        if self._file.tell() == 0:
+            self._file.write(formats.CLIENT_LOG.version_line)
 
     def record_attempt(
         self, message: Message, sent_ns: int, now_ns: int, reply: Message | str
@@ -85,11 +89,18 @@ def read_attempts(path: Path, clock_origin_ns: int) -> list[Attempt]:
     """Read the logged client requests, with times on the journal's clock; [] if there is no file.
 
     A last line that is incomplete is ignored.
+
+    Raises:
+        HistoryError: The file is unreadable, malformed or of an unknown version.
     """
     if not path.exists():
         return []
-    lines = path.read_bytes().split(b"\n")[:-1]
-    attempts = [msgspec.json.decode(line, type=Attempt) for line in lines]
+    decode = msgspec.json.Decoder(Attempt).decode
+    attempts = [
+        decode_line(decode, line, str(path), number)
+        for number, line in stored_lines(path, formats.CLIENT_LOG)
+        if line.endswith(b"\n")
+    ]
     for attempt in attempts:
         attempt.departed -= clock_origin_ns
         if attempt.returned is not None:

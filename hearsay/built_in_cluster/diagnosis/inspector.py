@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
+from dataclasses import replace
 from functools import cached_property
 from typing import Final
 
@@ -27,7 +28,8 @@ from hearsay.built_in_cluster.diagnosis.wrong_answers import TraceDiagnoser
 from hearsay.built_in_cluster.simulated.audits import AUDITS, check_stored_audits
 from hearsay.built_in_cluster.simulated.checks import trace_checks
 from hearsay.built_in_cluster.simulated.exercised import count_exercised
-from hearsay.built_in_cluster.simulated.plan import read_plan, simulation_options_of
+from hearsay.built_in_cluster.simulated.guarantees import stored_guarantees
+from hearsay.built_in_cluster.simulated.plan import read_plan
 from hearsay.checker.inconclusive.answers import check_answers
 from hearsay.checker.interface.base import Budget
 from hearsay.checker.liveness.leadership_transfers import check_transfers
@@ -48,10 +50,10 @@ class RaftInspector(Inspector):
     """The requests of the clients, once ``messages`` has seen them in a repeated simulation."""
 
     def check(self, budget: Budget) -> Mapping[str, Verdict]:
-        simulation = simulation_options_of(self._run, self.record)
-        checks = trace_checks(self.events, self.traces(), simulation, budget)
+        guarantees = stored_guarantees(self._run, self.record)
+        checks = trace_checks(self.events, self.traces(), guarantees, budget)
         verdicts = {name: check() for name, check in checks.items()}
-        if simulation is None:
+        if not self.record.is_simulated:
             live = {
                 "transfers": check_transfers(self.events, self.traces()),
                 "indexes": check_indexes(self._logged_attempts),
@@ -76,15 +78,30 @@ class RaftInspector(Inspector):
     def messages(self, moments: Sequence[int]) -> Messages:
         """Repeat a simulated run to record its messages; keep the clients' requests for later.
 
-        They are inferred from the traces instead if the run was live, or if the repetition gives a
-        different history (after a code change, say).  ``routes`` and ``diagnose`` use the requests,
-        so this method is called before them.
+        They are inferred from the traces instead if the run was live, or if today's simulator does
+        not make the same run.  ``routes`` and ``diagnose`` use the requests, so this method is
+        called before them.
         """
-        if self.record.is_simulated:
+        if not self.record.is_simulated:
+            return self._inferred_messages(moments)
+        try:
             rerun, captured = capture(read_plan(self._run), moments)
-            if rerun.history() == self.history:
-                self._captured_attempts = by_operation(self.history, captured.attempts)
-                return nearest_messages(captured.arrows(), moments, CAPTURED_REMARK)
+            is_same_run = rerun.history() == self.history
+        # The run may have a setting, a fault or a planted bug that the simulator has since lost.
+        except Exception as error:  # noqa: BLE001
+            return self._inferred_instead(moments, f"cannot make this run ({error})")
+        if not is_same_run:
+            return self._inferred_instead(moments, "makes another run of these settings")
+
+        self._captured_attempts = by_operation(self.history, captured.attempts)
+        return nearest_messages(captured.arrows(), moments, CAPTURED_REMARK)
+
+    def _inferred_instead(self, moments: Sequence[int], simulator_does: str) -> Messages:
+        inferred = self._inferred_messages(moments)
+        reason = f"The messages cannot be made again, because today's simulator {simulator_does}."
+        return replace(inferred, remark=f"{reason} {inferred.remark}")
+
+    def _inferred_messages(self, moments: Sequence[int]) -> Messages:
         return infer_messages(
             self.traces(), self.history, self._writes, self._logged_attempts, moments
         )
@@ -98,8 +115,8 @@ class RaftInspector(Inspector):
 
     def _message_loss_warnings(self) -> list[str]:
         """Say so if the simulated network's own loss may be why calls got no answer."""
-        simulation = simulation_options_of(self._run, self.record)
-        if simulation is None or not (loss := simulation.network.link_noise.loss):
+        loss = stored_guarantees(self._run, self.record).message_loss
+        if not loss:
             return []
         verdict = check_answers(self.history, self.events)
         if not isinstance(verdict, Inconclusive) or verdict.cause is not Cause.FEW_ANSWERS:

@@ -8,9 +8,12 @@ from __future__ import annotations
 from pathlib import Path
 from typing import Final
 
-import msgspec
-
-from hearsay.base.files import confined, read_json, wrap_os_errors
+from hearsay.base.files import confined, wrap_os_errors
+from hearsay.base.stored_data import formats
+from hearsay.base.stored_data.documents import (
+    read_document,
+    write_document,
+)
 from hearsay.checker.verdicts.causes import Cause
 from hearsay.checker.verdicts.severity import Severity
 from hearsay.checker.verdicts.verdict import (
@@ -53,14 +56,14 @@ def check_audits(report: AuditReport) -> Verdict:
 
 def write_audits(run: RunDirectory, report: AuditReport) -> None:
     with wrap_os_errors(run.path):
-        _file_of(run).write_bytes(msgspec.json.encode(report) + b"\n")
+        write_document(_file_of(run), formats.AUDIT_REPORT, report)
 
 
 def check_stored_audits(run: RunDirectory) -> Verdict:
     """Return the verdict of the audits, which ran with the run; raise ``BadInput`` if malformed."""
     if not _file_of(run).exists():
         return Inconclusive(Cause.INCOMPLETE_EVIDENCE, f"{_file_of(run)} is missing")
-    return check_audits(read_json(_file_of(run), AuditReport))
+    return check_audits(read_document(_file_of(run), formats.AUDIT_REPORT, AuditReport))
 
 
 def _file_of(run: RunDirectory) -> Path:

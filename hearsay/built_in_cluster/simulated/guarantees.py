@@ -1,6 +1,7 @@
 """Compute how much time and memory a correct simulated cluster may need, from its configuration.
 
-Checkers need these bounds (``Guarantees``) as input, since traces do not record them.
+Checkers need these bounds (``Guarantees``) as input, since traces do not record them.  They are
+stored in ``run.json``, because they describe the cluster that made the run, and not a later one.
 
 The margins in them are guesses.
 """
@@ -11,12 +12,17 @@ import math
 from dataclasses import dataclass
 from typing import Final
 
+from msgspec import ValidationError, convert
+
+from hearsay.base.errors import BadInput
 from hearsay.base.units import SECOND
 from hearsay.built_in_cluster.simulated.plan import SimulatedPlan
 from hearsay.checker.liveness.cluster_state import is_clock_jump
 from hearsay.checker.liveness.simulated_traces import StepLimits
 from hearsay.nemesis.faults.fault import kind_of
-from hearsay.system_under_test.gossip_raft.core.config import NodeConfig
+from hearsay.store.record import RunRecord
+from hearsay.store.store import RunDirectory
+from hearsay.system_under_test.gossip_raft.core.config import NodeConfig, ReplicationShape
 from hearsay.system_under_test.gossip_raft.core.rules import DELAY_GAIN_MIN
 from hearsay.system_under_test.gossip_raft.simulation.cluster import ClusterOptions
 
@@ -44,30 +50,43 @@ class Guarantees:
         time_limits: The time limits for electing a leader, for an isolated leader to step down, and
             for committing an entry.
         backlog_max: The number of uncommitted entries of its own term that a leader may hold.
+        relays_entries: False if a node that cannot reach the leader gets nothing, as in a star.
+        message_loss: The share of all messages that the network drops without any fault.
     """
 
     time_limits: StepLimits | None = None
     backlog_max: int | None = None
+    relays_entries: bool = True
+    message_loss: float = 0.0
 
 
-NO_GUARANTEES: Final = Guarantees()
+def stored_guarantees(run: RunDirectory, record: RunRecord) -> Guarantees:
+    """Return the guarantees of a stored run; raise ``BadInput`` if they are malformed.
 
-
-def guarantees_of(simulation: ClusterOptions | None) -> Guarantees:
-    """Return the limits on time and uncommitted entries that a simulated cluster must keep.
-
-    ``simulation`` is ``None`` for a live cluster, which has no such limits: its machine may be
-    slow.
+    A live cluster has no limits for single steps, because its machine may be slow.
     """
-    if simulation is None:
-        return NO_GUARANTEES
+    if not record.is_simulated:
+        return Guarantees()
+    try:
+        return convert(record.guarantees, Guarantees)
+    except ValidationError as error:
+        raise BadInput(f"{run.record}: guarantees: {error}") from error
+
+
+def guarantees_of(simulation: ClusterOptions) -> Guarantees:
+    """Return what today's cluster guarantees with these settings."""
     node = simulation.node_config(simulation.node_names[0])
     backlog_max = None
     if "uncommitted_bytes_max" in simulation.node:
         # Three entries may exceed the byte limit: a leader's first entry, one that is always
         # accepted, and one that changes the membership.
         backlog_max = node.uncommitted_bytes_max // ENTRY_BYTES_MIN + 3
-    return Guarantees(time_limits=_time_limits(simulation, node), backlog_max=backlog_max)
+    return Guarantees(
+        time_limits=_time_limits(simulation, node),
+        backlog_max=backlog_max,
+        relays_entries=node.shape is not ReplicationShape.STAR,
+        message_loss=simulation.network.link_noise.loss,
+    )
 
 
 def stall_max_s(plan: SimulatedPlan) -> float | None:

@@ -5,6 +5,7 @@ from __future__ import annotations
 from msgspec import structs
 
 from hearsay.built_in_cluster.simulated.exercised import count_exercised, count_failovers
+from hearsay.built_in_cluster.simulated.guarantees import guarantees_of
 from hearsay.built_in_cluster.simulated.plan import SimulatedPlan
 from hearsay.built_in_cluster.simulated.run import SimulationResult, simulate
 from hearsay.checker.metrics.impact import Impact, impact_of
@@ -28,7 +29,12 @@ class InMemory(PlanExecutor[SimulatedPlan]):
             workload=simulated.workload,
             # The 0 is the origin of the run's clock.
             files=lambda: simulated.write(
-                create_run(plan, clock_origin_ns=0, simulation=plan.simulation)
+                create_run(
+                    plan,
+                    clock_origin_ns=0,
+                    simulation=plan.simulation,
+                    guarantees=guarantees_of(plan.simulation),
+                )
             ),
             evidence=simulated.evidence,
             impact=_impact_of(simulated),

@@ -38,6 +38,8 @@ def describe_missed_bug(bug: str, where: str = "this run") -> str:
 
     ``where`` names the runs that missed it, such as "any of these runs".
     """
+    if bug not in planted_bugs():  # An earlier Hearsay has made the run.
+        return f"The planted bug {bug} was not detected in {where}."
     needs = planted_bugs()[bug].docstring_part("Needs")
     return (
         f"The planted bug {bug} was not detected in {where}. It needs {needs};"

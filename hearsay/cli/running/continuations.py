@@ -16,8 +16,11 @@ from typing import Final, NamedTuple
 from hearsay.analysis.progress import CHECK_SECONDS, CheckProgress, budget_of
 from hearsay.base.errors import BadInput, BadOption
 from hearsay.base.exit_codes import ExitCode, worst
-from hearsay.base.files import read_json
 from hearsay.base.operating_system import cpu_count
+from hearsay.base.stored_data import formats
+from hearsay.base.stored_data.documents import (
+    read_document,
+)
 from hearsay.base.wall_clock import monotonic_seconds
 from hearsay.checker.verdicts.anomalies import name_of_kind
 from hearsay.checker.verdicts.verdict import Invalid, Verdict
@@ -120,7 +123,7 @@ def bisect_run(run: RunDirectory, store: Path, *, anomaly: str | None, jobs: int
     if point is None:  # Ctrl-C came before the first result, so there is nothing to show.
         raise KeyboardInterrupt
 
-    bisection = read_json(run.bisection, Bisection)
+    bisection = read_document(run.bisection, formats.BISECTION, Bisection)
     console.print(bisection.describe(), style="bold")
     result = analyze_run(runs, run, budget_of(CHECK_SECONDS, CheckProgress()))
     console.print("\n".join(result.report_lines()))

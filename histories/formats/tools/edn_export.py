@@ -16,10 +16,14 @@ import zlib
 from collections import Counter
 from collections.abc import Iterable, Sequence
 from dataclasses import replace
+from functools import partial
 from typing import Any, Final, NamedTuple, cast
 
 import msgspec
 
+from hearsay.base.stored_data import formats
+from hearsay.base.stored_data.format import Migration, UnknownVersion
+from hearsay.base.stored_data.migrations import unchanged
 from hearsay.base.units import Nanos
 from hearsay.histories.calls.call import Outcome, StockCall, Transfer, Txn
 from hearsay.histories.calls.json_values import convert, to_json
@@ -99,7 +103,8 @@ def parse_header(line: str) -> JournalHeader | None:
     """Return the ``JournalHeader`` in the first line of an export; ``None`` if there is none."""
     try:
         (record,) = parse_values(line)
-        return cast("JournalHeader", _decode_payload(record["value"], JournalHeader, 0, "value"))
+        version = _journal_version(record["value"], 0)
+        return cast("JournalHeader", _decode_event(record["value"], JournalHeader, version, 0))
     except ValueError, KeyError, RecursionError, MalformedRecord:
         return None
 
@@ -117,10 +122,12 @@ def parse_events(
     adapted = codec.adapt_to(entries)
 
     # The nemesis's entries carry all events but the calls.
+    carriers = [entry for entry in jepsen.nemesis if entry.f == _HEARSAY_FIELD]
+    version = formats.JOURNAL.version
+    if carriers:  # The first one has the journal's header.
+        version = _journal_version(carriers[0].value, carriers[0].number)
     events: dict[int, Event] = {
-        entry.number: _decode_payload(entry.value, Event, entry.number, "value")
-        for entry in jepsen.nemesis
-        if entry.f == _HEARSAY_FIELD
+        entry.number: _decode_event(entry.value, Event, version, entry.number) for entry in carriers
     }
     left_out.update(
         unknown_field(name).reason for entry in entries for name in entry.unknown_fields
@@ -222,9 +229,24 @@ def _encode_payload(value: object) -> str:
     return to_edn(msgspec.json.encode(value).decode())
 
 
-def _decode_payload(text: Data, kind: Any, number: int, field: str) -> Any:
+def _journal_version(header: Data, number: int) -> int:
     try:
-        return convert(msgspec.json.decode(to_text(text)), kind)
+        return formats.JOURNAL.version_of(to_text(header).encode())
+    except UnknownVersion as error:
+        raise MalformedRecord(str(error), number, "value") from error
+
+
+def _decode_event(text: Data, kind: Any, version: int, number: int) -> Any:
+    return _decode_payload(
+        text, kind, number, "value", partial(formats.JOURNAL.migrate, version=version)
+    )
+
+
+def _decode_payload(
+    text: Data, kind: Any, number: int, field: str, migrate: Migration = unchanged
+) -> Any:
+    try:
+        return convert(migrate(msgspec.json.decode(to_text(text))), kind)
     except msgspec.DecodeError as error:
         raise MalformedRecord(f"is not what Hearsay exports: {error}", number, field) from error
 

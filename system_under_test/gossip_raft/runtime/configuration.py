@@ -29,6 +29,8 @@ from typing import Any, Final, NoReturn
 from hearsay.base.errors import BadField
 from hearsay.base.names import NodeId
 from hearsay.base.spelling import not_one_of, suggest_choices
+from hearsay.base.stored_data import formats
+from hearsay.base.stored_data.format import VERSION_FIELD, UnknownVersion
 from hearsay.base.units import MS
 from hearsay.system_under_test.gossip_raft.core.config import (
     HeartbeatMode,
@@ -133,7 +135,11 @@ class Configuration:
         nodes: dict[str, dict[str, object]] = {
             node: {"address": address} for node, address in self.addresses.items()
         }
-        document: dict[str, object] = {"cluster": self.cluster, "nodes": nodes}
+        document: dict[str, object] = {
+            VERSION_FIELD: formats.CLUSTER_CONFIGURATION.version,
+            "cluster": self.cluster,
+            "nodes": nodes,
+        }
         if self.gateway is not None:
             document["gateway"] = {"address": self.gateway}
         if self.timing:
@@ -182,7 +188,7 @@ def parse_configuration(text: str, file: Path) -> Configuration:
     Raises:
         ConfigurationError: It is not a valid configuration.
     """
-    root = _JsonObject(file, "", _parse_json(text, file))
+    root = _JsonObject(file, "", _in_todays_format(_parse_json(text, file), file))
     cluster = root.text("cluster")
     nodes = root.section("nodes")
     addresses = {
@@ -303,6 +309,17 @@ def _parse_json(text: str, file: Path) -> object:
     except json.JSONDecodeError as error:
         where = f"line {error.lineno}, column {error.colno}"
         raise ConfigurationError(file, "", f"not JSON: {where}: {error.msg}") from error
+
+
+def _in_todays_format(document: object, file: Path) -> object:
+    """Return the fields besides the version.  A file that a person wrote need not have one."""
+    if not isinstance(document, dict):
+        return document
+    try:
+        version = formats.CLUSTER_CONFIGURATION.known_version(document.pop(VERSION_FIELD, None))
+    except UnknownVersion as error:
+        raise ConfigurationError(file, "", str(error)) from error
+    return formats.CLUSTER_CONFIGURATION.migrate(document, version)
 
 
 def _parse_members(root: _JsonObject, addresses: Mapping[NodeId, str]) -> tuple[NodeId, ...]:

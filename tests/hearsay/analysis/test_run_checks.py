@@ -191,6 +191,10 @@ def test_faults_must_take_effect_if_any_were_planned_or_bypassed() -> None:
 
 
 KILLED_LEADER = fault("kill", "n0")
+BRIEFLY_KILLED_LEADER = [
+    KILLED_LEADER[0],
+    structs.replace(KILLED_LEADER[1], time=Nanos(KILLED_LEADER[0].time + 1)),
+]
 NO_LEADER = Note(time=Nanos(1), text="leader() never named a node", topic="leader")
 BEGAN, ENDED = fault("kill", "n1")
 UNAIMED = [NO_LEADER, structs.replace(BEGAN, leader=None), ENDED]
@@ -202,7 +206,10 @@ UNAIMED = [NO_LEADER, structs.replace(BEGAN, leader=None), ENDED]
         (KILLED_LEADER, {"live_nodes": 2}, True),
         (KILLED_LEADER, {"live_nodes": 2, "automatic_failover": False}, False),
         (KILLED_LEADER, {"live_nodes": 2, "is_paced": False}, False),
-        (KILLED_LEADER, {"live_nodes": 3}, False),  # The check of stalls demands that failover.
+        # The check of stalls demands that failover, unless a stored run has no limit for them.
+        (KILLED_LEADER, {"live_nodes": 3, "stall_max_s": 60}, False),
+        (KILLED_LEADER, {"live_nodes": 3}, True),
+        (BRIEFLY_KILLED_LEADER, {"live_nodes": 3}, False),
         (UNAIMED, {"live_nodes": 3}, True),
         (UNAIMED, {"live_nodes": 3, "role_sizes": (1, 2)}, True),
         (UNAIMED, {"live_nodes": 2, "role_sizes": (1, 1)}, False),

@@ -7,7 +7,6 @@ from collections.abc import Sequence
 from pathlib import Path
 from typing import Any
 
-import msgspec
 import pytest
 from msgspec.structs import replace
 
@@ -33,8 +32,10 @@ def stored(
     options = replace(RunOptions(seed=1, system="x.py", nodes=3), **changes)
     run = RunDirectory(path, is_trusted=True)
     run.nodes.mkdir()
-    run.record.write_bytes(msgspec.json.encode(replace(record(), options=options)))
-    header = JournalHeader(workload="register", live_nodes=options.nodes, is_paced=is_paced)
+    run.write_record(replace(record(), options=options))
+    header = JournalHeader(
+        workload="register", live_nodes=options.nodes, is_paced=is_paced, stall_max_s=60
+    )
     with JournalWriter(run.journal, header) as journal:
         journal.write(*events)
     return run
@@ -74,7 +75,7 @@ def test_a_failover_that_was_expected_but_not_seen_gets_a_warning(
 
 def polls(*terms: int) -> str:
     return "".join(
-        f'{{"poll": "status", "node": "n0", "life": 1, "asked": {2 * turn},'
+        f'{{"poll": "status", "node": "n0", "incarnation": 1, "requested": {2 * turn},'
         f' "answered": {2 * turn + 1}, "status": {{"term": {term}}}}}\n'
         for turn, term in enumerate(terms)
     )

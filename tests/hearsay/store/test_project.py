@@ -86,7 +86,7 @@ def latest(top: Path) -> RunDirectory:
 
 def forge(run: RunDirectory, field: str, value: str) -> None:
     record = json.loads(run.record.read_text())
-    record["config"][field] = value
+    record["options"][field] = value
     run.record.write_text(json.dumps(record))
 
 

@@ -7,6 +7,7 @@ from pathlib import Path
 import pytest
 
 from hearsay.base.errors import BadInput, EnvironmentFailure
+from hearsay.base.stored_data.formats import RUN
 from hearsay.checker.verdicts.causes import Cause
 from hearsay.checker.verdicts.verdict import Anomaly, Inconclusive, Invalid, Verdict, combine
 from hearsay.options.options import RunOptions
@@ -89,23 +90,17 @@ def test_a_full_disk_is_noticed_before_the_run(
     [
         ("", "truncated"),
         ("{", "truncated"),
-        ('{"schema_version": 1}', "missing required field"),
-        ("[]", "Expected `object`"),
+        (RUN.encode({}).decode(), "missing required field"),
+        ('{"schema_version": 2}', "lacks the form of schema_version 2"),
+        ('{"schema_version": 1}', "no release of Hearsay has written schema_version 1"),
+        ('{"schema_version": 99, "options": 1}', "newer version of Hearsay wrote"),
+        ("[]", "lacks the form"),
     ],
 )
 def test_a_broken_run_file_is_bad_input(tmp_path: Path, text: str, problem: str) -> None:
     (tmp_path / "run.json").write_text(text)
     with pytest.raises(BadInput, match=f"run.json.*{problem}"):
         RunDirectory(tmp_path).read_record()
-
-
-def test_a_run_of_a_newer_version_is_refused(tmp_path: Path) -> None:
-    run = RunStore(tmp_path).create(record())
-    run.record.write_text(
-        run.record.read_text().replace('"schema_version": 2', '"schema_version": 9')
-    )
-    with pytest.raises(BadInput, match="newer version of hearsay wrote"):
-        run.read_record()
 
 
 @pytest.mark.parametrize("verdict", [valid("12 keys"), INVALID, replace(INVALID, more=5), UNKNOWN])

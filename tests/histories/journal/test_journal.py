@@ -26,13 +26,13 @@ from hearsay.histories.cluster.event import (
 from hearsay.histories.cluster.trace import Applied, Voted
 from hearsay.histories.errors import MalformedHistory, UnreadableHistory, UnwritableHistory
 from hearsay.histories.journal.journal import (
-    LINE_BYTES_MAX,
     Journal,
     JournalWriter,
     encode_event,
     read_journal,
     read_trace,
 )
+from hearsay.histories.journal.lines import LINE_BYTES_MAX
 from hearsay.histories.journal.pairing import history_of
 from hearsay.histories.op import ProcessId
 
@@ -157,9 +157,9 @@ def test_a_file_that_does_not_start_as_a_journal_is_refused(tmp_path: Path) -> N
 def test_a_newer_schema_is_refused_as_such(tmp_path: Path) -> None:
     path = tmp_path / "journal.jsonl"
     path.write_bytes(b'{"event":"opened","schema_version":99,"color":"blue"}\n')
-    with pytest.raises(MalformedHistory, match=r"newer version.*schema 99") as caught:
+    with pytest.raises(MalformedHistory, match=r"newer version.*schema_version 99") as caught:
         read_journal(path)
-    assert caught.value.field == "schema_version"
+    assert caught.value.line == 1
 
 
 def test_an_endless_line_is_refused(tmp_path: Path) -> None:

@@ -124,11 +124,10 @@ def test_a_broken_law_names_step_and_field(steps: tuple[TimedFault, ...], proble
     [
         ("{", "", "must be a table, but is a string"),
         ("}", "", "not JSON: "),
-        ('"schema_version": 1,', "", "schema_version: is missing"),
         (
             '"schema_version": 1',
             '"schema_version": 9',
-            "schema_version: 9, but this program reads only version",
+            "a newer version of Hearsay wrote this file (schema_version 9,",
         ),
         ('"at_ns": 10', '"at_ns": "x"', "step 1: at_ns: must be an integer, but is a string"),
         ('"at_ns": 20', '"at_ns": 19', "step 2: at_ns: 19 is before 20"),

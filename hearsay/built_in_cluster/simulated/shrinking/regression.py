@@ -17,7 +17,12 @@ from msgspec import Struct
 from msgspec.structs import astuple, replace
 
 from hearsay.base.errors import BadField
-from hearsay.base.files import read_json, wrap_os_errors
+from hearsay.base.files import wrap_os_errors
+from hearsay.base.stored_data import formats
+from hearsay.base.stored_data.documents import (
+    read_document,
+)
+from hearsay.base.stored_data.format import VERSION_FIELD
 from hearsay.built_in_cluster.simulated.audits import AUDITS
 from hearsay.built_in_cluster.simulated.in_memory import InMemory
 from hearsay.built_in_cluster.simulated.plan import SimulatedPlan
@@ -55,7 +60,7 @@ from hearsay.nemesis.schedules.schedule import TIME_MAX_NS, Schedule, TimedFault
 from hearsay.options.options import RunOptions
 from hearsay.shrinking.reproduction import runs_needed
 from hearsay.shrinking.search import TrialCounts
-from hearsay.store.record import SCHEMA_VERSION, Script
+from hearsay.store.record import Script
 from hearsay.store.store import RunStore
 from hearsay.system_under_test.gossip_raft.simulation.cluster import ClusterOptions
 from hearsay.workloads.generators.scripted import ScriptedCall
@@ -89,7 +94,6 @@ class Regression(Struct, frozen=True, kw_only=True):
         leader_hits: The leaders that faults hit in the saved run.  Some replay must show each.
     """
 
-    schema_version: int = SCHEMA_VERSION
     checker: str
     kind: str
     symptom: str = ""
@@ -97,7 +101,7 @@ class Regression(Struct, frozen=True, kw_only=True):
     seeds: int = SEEDS_MIN
     election: Election | None = None
     leader_hits: tuple[LeaderHit, ...] = ()
-    options: RunOptions = msgspec.field(name="config")
+    options: RunOptions
     world: ClusterOptions
     final_reads: bool
     settle_max_ns: int
@@ -314,7 +318,8 @@ def encode(regression: Regression) -> bytes:
         f' "{name}": {_json_list(value) if isinstance(value, tuple) else _json_line(value)}'
         for name, value in zip(_FIELDS, astuple(regression), strict=True)
     ]
-    return ("{\n" + ",\n".join(fields) + "\n}\n").encode()
+    version = f' "{VERSION_FIELD}": {formats.REGRESSION.version}'
+    return ("{\n" + ",\n".join((version, *fields)) + "\n}\n").encode()
 
 
 def write_regression(path: Path, regression: Regression) -> None:
@@ -334,7 +339,7 @@ def read_regression(path: Path) -> Regression:
     Raises:
         BadInput: The file is missing, malformed or of an unknown version.
     """
-    return read_json(path, Regression, SCHEMA_VERSION)
+    return read_document(path, formats.REGRESSION, Regression)
 
 
 def pytest_file(regression: Regression, json_name: str, failure: Iterable[str] = ()) -> str:

@@ -14,8 +14,12 @@ import msgspec
 from msgspec import structs
 
 from hearsay.base.errors import BadOption
-from hearsay.base.files import digest_of, wrap_os_errors, write_atomically
+from hearsay.base.files import digest_of, wrap_os_errors
 from hearsay.base.seeds import derive_rng
+from hearsay.base.stored_data import formats
+from hearsay.base.stored_data.documents import (
+    write_document,
+)
 from hearsay.base.units import Nanos
 from hearsay.base.wall_clock import RunClock
 from hearsay.driver.watcher import Watcher
@@ -89,7 +93,7 @@ def run_deterministic(
             interrupt_ns=None if result.interrupt_ns == FOREVER else result.interrupt_ns,
             files=result.digests,
         )
-        write_atomically(run.machine, msgspec.json.format(msgspec.json.encode(record)) + b"\n")
+        write_document(run.machine, formats.MACHINE, record)
     incomplete: Incomplete | None = result.value
     return incomplete
 

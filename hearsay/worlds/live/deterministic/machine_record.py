@@ -5,7 +5,10 @@ from __future__ import annotations
 from msgspec import Struct, structs
 
 from hearsay.base.errors import BadInput
-from hearsay.base.files import read_json
+from hearsay.base.stored_data import formats
+from hearsay.base.stored_data.documents import (
+    read_document,
+)
 from hearsay.nemesis.schedules.schedule import Schedule
 from hearsay.options.machine_settings import MachineSettings
 from hearsay.store.project import find_relocation
@@ -40,7 +43,7 @@ def read_machine(run: RunDirectory) -> MachineRecord:
             f"{run.path} ended abnormally, so it cannot be replayed; run it again with:"
             f" {run.read_record().command}"
         )
-    record = read_json(run.machine, MachineRecord)
+    record = read_document(run.machine, formats.MACHINE, MachineRecord)
     move = find_relocation(run)
     if move.old == move.new:
         return record

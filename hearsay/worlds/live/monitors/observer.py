@@ -11,6 +11,7 @@ from typing import Any, Final
 
 import msgspec
 
+from hearsay.base.stored_data import formats
 from hearsay.base.tasks import spawn
 from hearsay.base.units import Nanos
 from hearsay.base.wall_clock import pause
@@ -25,6 +26,7 @@ from hearsay.histories.cluster.observation import (
     Up,
 )
 from hearsay.histories.cluster.poll import LEADER
+from hearsay.histories.journal.lines import append_lines
 from hearsay.system_under_test.interface.system import overrides
 from hearsay.worlds.live.system import LiveSystem
 
@@ -111,8 +113,9 @@ class Observer:
     def _write(self, *observations: Observation) -> None:
         if observations:
             # No verdict depends on this file, and the journal reports a full disk.
-            with suppress(OSError), self._path.open("ab") as file:
-                file.write(msgspec.json.Encoder().encode_lines(observations))
+            with suppress(OSError):
+                lines = msgspec.json.Encoder().encode_lines(observations)
+                append_lines(self._path, formats.OBSERVATIONS, lines)
 
 
 @asynccontextmanager

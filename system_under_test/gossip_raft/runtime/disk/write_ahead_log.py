@@ -18,6 +18,8 @@ from typing import Final, assert_never
 from google.protobuf.message import DecodeError
 
 from hearsay.base.names import NodeId
+from hearsay.base.stored_data import formats
+from hearsay.base.stored_data.format import UnknownVersion
 from hearsay.protos.generated import write_ahead_log_pb2 as wire
 from hearsay.system_under_test.gossip_raft.core.log import durable_log
 from hearsay.system_under_test.gossip_raft.core.log.durable_log import (
@@ -38,7 +40,11 @@ from hearsay.system_under_test.gossip_raft.core.types import (
     LogIndex,
     Term,
 )
-from hearsay.system_under_test.gossip_raft.runtime.errors import CodecError, CorruptLog
+from hearsay.system_under_test.gossip_raft.runtime.errors import (
+    CodecError,
+    CorruptLog,
+    StorageError,
+)
 from hearsay.system_under_test.gossip_raft.runtime.wire.codec_data import (
     decode_entry,
     decode_position,
@@ -48,7 +54,6 @@ from hearsay.system_under_test.gossip_raft.runtime.wire.codec_data import (
     unset_oneof_error,
 )
 
-VERSION: Final = 1
 _HEADER: Final = struct.Struct("<II")
 _OFFSET: Final = struct.Struct("<Q")
 
@@ -59,7 +64,9 @@ def owner_record(owner: Owner) -> bytes:
 
 
 def encode_owner(owner: Owner) -> wire.Owner:
-    return wire.Owner(version=VERSION, cluster=owner.cluster, node=owner.node)
+    return wire.Owner(
+        version=formats.WRITE_AHEAD_LOG.version, cluster=owner.cluster, node=owner.node
+    )
 
 
 def persist_record(persist: Persist, offset: int) -> bytes:
@@ -84,11 +91,15 @@ def recover(data: bytes, file: Path) -> RecoveredLog:
     Raises:
         CorruptLog: A damaged record precedes a valid one, or a valid record cannot belong to
             this log. The message names ``file`` and the record's offset.
+        StorageError: The log has an unknown version.  That is no damage, so a node must not
+            replace it with its peers' data.
     """
     try:
         return durable_log.recover(_read_records(data), len(data))
     except DamagedLog as damaged:
         raise CorruptLog(file, damaged.offset, damaged.problem) from damaged
+    except UnknownVersion as error:
+        raise StorageError(f"{file}: {error}") from error
 
 
 def _read_records(data: bytes) -> Iterator[tuple[int, Record | None]]:
@@ -203,11 +214,7 @@ def _decode(record: wire.Record) -> Record:
         case "sealed":
             return Sealed()
         case "owner":
-            if record.owner.version != VERSION:
-                raise CodecError(
-                    f"the log has format version {record.owner.version},"
-                    f" but this program reads only version {VERSION}"
-                )
+            formats.WRITE_AHEAD_LOG.known_version(record.owner.version)
             return Owner(record.owner.cluster, NodeId(record.owner.node))
         case "persist":
             return _decode_persist(record.persist)

@@ -1,0 +1,44 @@
+"""The table of all kinds of stored files.
+
+A change to a stored type needs a new version: append a migration to its format, or ``unchanged``
+if the older files mean the same as before.  'hearsay docs changing' has the recipe.
+"""
+
+from __future__ import annotations
+
+from typing import Final
+
+from hearsay.base.stored_data import migrations
+from hearsay.base.stored_data.format import Format
+
+# The files of a run.
+RUN: Final = Format(first_version=2, migrations=(migrations.run_3,))
+JOURNAL: Final = Format(migrations=(migrations.journal_2,))
+SCHEDULE: Final = Format()
+VERDICT: Final = Format(migrations=(migrations.verdict_2,))
+POLLS: Final = Format(migrations=(migrations.polls_2,))
+OBSERVATIONS: Final = Format()
+MESSAGES: Final = Format()
+CLIENT_LOG: Final = Format()
+TRACE: Final = Format()
+"""Users' programs write and read these lines, so the first version has no version line."""
+TRACE_DIGESTS: Final = Format(migrations=(migrations.trace_digests_2,))
+AUDIT_REPORT: Final = Format()
+MACHINE: Final = Format()
+BISECTION: Final = Format(migrations=(migrations.bisection_2,))
+
+# The files of a shrunk run.
+REGRESSION: Final = Format(first_version=2, migrations=(migrations.regression_3,))
+TOML_SCHEDULE: Final = Format()
+
+# The files of a campaign.
+CAMPAIGN: Final = Format(first_version=2, migrations=(migrations.campaign_3,))
+CAMPAIGN_RESULT: Final = Format(migrations=(migrations.campaign_result_2,))
+"""Each line of ``records.jsonl`` is a document, since a later Hearsay may resume the campaign."""
+SUMMARY: Final = Format(first_version=3, migrations=(migrations.summary_4,))
+KEPT_FAILURES: Final = Format(migrations=(migrations.kept_failures_2,))
+
+# The data of ``hearsay cluster up``.
+CLUSTER_CONFIGURATION: Final = Format(migrations=(migrations.cluster_configuration_2,))
+WRITE_AHEAD_LOG: Final = Format()
+"""The log is protobuf.  Its first record has its version, which is that of its snapshot, too."""
