@@ -14,7 +14,7 @@ from dataclasses import dataclass, replace
 from typing import Final
 
 from hearsay.base.units import Nanos
-from hearsay.histories.calls.call import ABORT_KEY, Call, Ok, Poll, Read, Scan, StockCall, Txn
+from hearsay.histories.calls.call import ABORT_KEY, Call, Code, Ok, Poll, Read, Scan, StockCall, Txn
 from hearsay.histories.op import FOREVER
 from hearsay.workloads.generators.base import (
     EXHAUSTED,
@@ -47,6 +47,9 @@ all reads, that node is taken for a follower, and is not waited for."""
 
 RETRY_DELAY: Final = Nanos(500_000_000)
 """The nanoseconds before a read is repeated."""
+
+MALFORMED_RETRY_DELAY: Final = Nanos(50_000_000)
+"""The same after a malformed answer.  The node is up, so a longer pause would seldom help."""
 
 ROUNDS_MAX: Final = 20
 """The most rounds of reads. Lagging nodes thus get ten seconds to catch up, as in Maelstrom."""
@@ -177,7 +180,8 @@ class _Reader:
     def after(self, completion: Completion, *, is_repeated: bool) -> _Reader:
         outcome = completion.outcome
         if not isinstance(outcome, Ok):
-            return self._after_failure(completion.time)
+            delay = MALFORMED_RETRY_DELAY if outcome.code is Code.MALFORMED else RETRY_DELAY
+            return self._after_failure(completion.time, delay)
 
         match completion.call:
             case Txn(key, (Poll(log, start),)):
@@ -204,7 +208,7 @@ class _Reader:
         answers = (*self.answers, (self.todo[0], observed))
         return _Reader(self.todo[1:], self.due, answers=answers)
 
-    def _after_failure(self, now: Nanos) -> _Reader:
+    def _after_failure(self, now: Nanos, delay: Nanos) -> _Reader:
         failures = self.failures + 1
         todo: tuple[Call, ...]
         if failures >= FAILURES_MAX:
@@ -215,7 +219,7 @@ class _Reader:
             todo = (*self.todo[1:], self.todo[0])  # Try the other reads first.
 
         is_quick_try = not self.answers and failures < QUICK_TRIES
-        due = now if is_quick_try else Nanos(now + RETRY_DELAY)
+        due = now if is_quick_try else Nanos(now + delay)
         return _Reader(todo, due, self.next_poll, failures=failures, answers=self.answers)
 
 

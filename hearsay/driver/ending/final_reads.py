@@ -25,7 +25,7 @@ from hearsay.workloads.generators.final_reads import read_all
 FUTILE_ROUND_NS: Final = SECOND
 """A round gets only this long if no answer is to be expected, so that a failed run ends soon."""
 
-MALFORMED_ROUND_NS: Final = 5 * SECOND
+MALFORMED_ROUND_NS: Final = 2 * SECOND
 """A round ends after this time if it gets nothing but malformed answers.
 
 Most workloads give up sooner, but a queue is drained until it is empty.

@@ -11,6 +11,7 @@ import pytest
 from hearsay.base.units import MS, SECOND
 from hearsay.checker.verdicts.signature import signatures
 from hearsay.driver.effects import Effect
+from hearsay.driver.run_state import Phase
 from hearsay.histories.calls.call import Code, Indeterminate
 from hearsay.histories.cluster.event import (
     AssertionFailed,
@@ -18,6 +19,7 @@ from hearsay.histories.cluster.event import (
     LogAlarm,
     NotRecovered,
 )
+from hearsay.histories.final_reads import steps_of
 from hearsay.histories.op import FOREVER
 from hearsay.workloads.catalogue import WORKLOADS
 from tests.hearsay.driver.ending.test_recovery import NEVER, broken, failing_by_chance
@@ -33,7 +35,7 @@ from tests.hearsay.driver.fake_store import (
     Reply,
     Request,
 )
-from tests.hearsay.driver.short_run import events_of
+from tests.hearsay.driver.short_run import duration_of, events_of
 from tests.hearsay.virtual_run import Run
 from tests.interferences import interference
 from tests.tiers import covering_sample, deep_after
@@ -89,6 +91,15 @@ def test_reads_that_were_always_malformed_are_not_awaited_after_a_fault() -> Non
     store = FakeStore(lambda request: GARBLES if request.call.read_only else SERVES)
     assert_only_malformed(store)
     assert store.result(None) == MALFORMED
+
+
+def test_final_reads_of_which_some_are_malformed_end_soon() -> None:
+    def behave(request: Request) -> Reply:
+        return GARBLES if len(steps_of(request.call)) > 1 else SERVES
+
+    store = FakeStore(behave, "wr", has_fault=False)
+    assert_only_malformed(store)
+    assert duration_of(store.run, Phase.FINAL) < 2 * SECOND
 
 
 def test_writes_that_are_malformed_since_a_fault_are_not_awaited() -> None:
