@@ -34,14 +34,23 @@ class ProgressLine:
     def __exit__(self, *_: object) -> None:
         self._live.stop()
 
-    def show(self, elapsed_s: float, message: str, fraction: float | None = None) -> None:
-        """Show ``message``; the bar is filled to ``fraction``, or pulses if that is unknown."""
+    def show(
+        self, elapsed_s: float, message: str, fraction: float | None = None, *details: str
+    ) -> None:
+        """Show ``message``; the bar is filled to ``fraction``, or pulses if that is unknown.
+
+        A terminal shows each of the ``details`` below it; in a file, they continue the line.
+        """
         text = f"{timedelta(seconds=int(elapsed_s))} {message}"
         if self._console.is_terminal:
-            self._live.update(bar_with_text(Text(text), fraction), refresh=True)
+            lines = Table.grid()
+            lines.add_row(bar_with_text(Text(text), fraction))
+            for detail in details:
+                lines.add_row(Text(detail))
+            self._live.update(lines, refresh=True)
         elif elapsed_s >= self._printed_at_s + PRINT_INTERVAL_S:
             self._printed_at_s = elapsed_s - elapsed_s % PRINT_INTERVAL_S
-            self._console.print(text)
+            self._console.print(". ".join((text, *details)))
 
 
 def bar_with_text(text: Text, fraction: float | None) -> Table:

@@ -52,6 +52,11 @@ _WAITS: Final = {
 """What the run waits for, in the phases whose names do not say so."""
 
 
+def describe_phase(phase: Phase | None) -> str:
+    """Say what a run does or waits for in ``phase``, which is ``None`` before the first."""
+    return "starting the nodes" if phase is None else _WAITS.get(phase, phase.value)
+
+
 class StatusLine:
     """The progress of a live run, as one line on a terminal.
 
@@ -125,9 +130,7 @@ class StatusLine:
 
     def _describe_phase(self) -> str:
         """Return the current phase in words and, except for the main phase, its remaining time."""
-        if self._phase is None:
-            return "starting the nodes"
-        description = _WAITS.get(self._phase, self._phase.value)
+        description = describe_phase(self._phase)
         if self._phase is Phase.MAIN or self._phase_deadline == FOREVER:
             return description
         seconds = max(0, self._phase_deadline - self._now()) / 1e9
