@@ -73,14 +73,18 @@ class Pool[Item, Result]:
         return self
 
     def __exit__(self, *_: object) -> None:
+        self.kill()
+
+    def kill(self) -> None:
+        """End all workers, and wait until they are gone."""
         for worker in self._workers:
             worker.kill()
 
     def imap_unordered(self, items: Iterable[Item]) -> Iterator[tuple[Item, Result]]:
         """Yield every item with its result, as soon as it is done.
 
-        Exhaust the iterator before calling this method again.  ``items`` is asked again after each
-        result, so it may run dry for a while.
+        ``items`` is asked again after each result, so it may run dry for a while.  If the iterator
+        is abandoned, the next call also yields the items that are still being worked on.
 
         Raises:
             EnvironmentFailure: A process died (out of memory, perhaps), and the constructor was not
@@ -100,7 +104,6 @@ class Pool[Item, Result]:
                 worker = busy[ready]
                 item, result = self._result(worker)
                 yield item, result  # Yield before taking an item: the caller may end ``items``.
-                self._replace_if_dead(worker)
                 is_throttled = self._dispatch(waiting)
 
             if is_throttled:
@@ -111,6 +114,7 @@ class Pool[Item, Result]:
 
     def _dispatch(self, waiting: Iterator[Item]) -> bool:
         """Give items to the idle workers; return whether one had to wait for room."""
+        self._replace_dead_workers()
         for idle in (worker for worker in self._workers if not worker.busy):
             busy_count = sum(worker.busy for worker in self._workers)
             if busy_count and not self._has_capacity(busy_count):
@@ -127,10 +131,11 @@ class Pool[Item, Result]:
             assert worker.item is not None
             return worker.item, self._on_worker_death(worker.item, cause)
 
-    def _replace_if_dead(self, worker: _Worker[Item, Result]) -> None:
-        if worker.is_dead:
-            worker.kill()
-            self._workers[self._workers.index(worker)] = self._spawn_worker()
+    def _replace_dead_workers(self) -> None:
+        for index, worker in enumerate(self._workers):
+            if worker.is_dead and not worker.busy:
+                worker.kill()
+                self._workers[index] = self._spawn_worker()
 
     def _spawn_worker(self) -> _Worker[Item, Result]:
         return _Worker(self._work, self._timeout_s)

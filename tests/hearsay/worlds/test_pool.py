@@ -95,3 +95,13 @@ def test_a_worker_finalizes_none_of_our_garbage() -> None:
     weakref.finalize(cycle, lambda: finalizers.append(os.getpid()))
     del cycle
     assert list(imap_unordered(collect, [0], jobs=2)) == [(0, False)]
+
+
+def test_an_abandoned_iteration_leaves_its_items_and_its_dead_worker_to_the_next() -> None:
+    with Pool(dies_of_three, 1, on_worker_death=lambda *_: -1) as pool:
+        assert next(pool.imap_unordered([3])) == (3, -1)
+        assert [item for item, _ in pool.imap_unordered([1])] == [1]
+
+    with Pool(dies_of_three, 2) as pool:
+        first, _ = next(pool.imap_unordered([1, 2]))
+        assert [item for item, _ in pool.imap_unordered([])] == [3 - first]
