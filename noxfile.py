@@ -8,7 +8,6 @@ from __future__ import annotations
 
 import os
 import shutil
-import signal
 import subprocess
 import sys
 from collections.abc import Sequence
@@ -18,6 +17,7 @@ import nox
 
 from hearsay.base.operating_system import cpu_count
 from hearsay.base.wall_clock import fresh_seed
+from hearsay.cli.signals import on_stop_signal, restoring_handlers
 from hearsay.options.system_table import SYSTEMS
 from hearsay.worlds.live.deterministic.kernel import TOOLS, build_kernel
 
@@ -152,13 +152,8 @@ def _campaign(session: nox.Session) -> None:
     command = (HEARSAY, "campaign", f"campaigns/{session.name}.toml", *session.posargs)
     # After a signal, the campaign needs some seconds to check its last runs and write its summary.
     # session.run() would kill it half a second after SIGINT, and would pass on no other signal.
-    with subprocess.Popen(command) as process:  # noqa: S603  The user's own arguments.
-        numbers = (signal.SIGINT, signal.SIGTERM)
-        before = {
-            number: signal.signal(number, lambda *_: process.terminate()) for number in numbers
-        }
-    for number, handler in before.items():
-        signal.signal(number, handler)
+    with restoring_handlers(), subprocess.Popen(command) as process:  # noqa: S603  The user's own arguments.
+        on_stop_signal(process.terminate)
     if process.returncode:
         sys.exit(process.returncode)  # nox would turn every exit code into 1.
 

@@ -16,6 +16,7 @@ import typer.main
 
 from hearsay.base.exit_codes import ExitCode
 from hearsay.cli import main
+from hearsay.cli.signals import restoring_handlers
 from tests.processes import ROOT, TIMEOUT_S
 
 _built_once = cache(typer.main.get_command)
@@ -44,6 +45,7 @@ def hearsay_here(
     typed = ["hearsay", *map(str, arguments)]
     with (
         chdir(cwd or ROOT),
+        restoring_handlers(),
         patch.object(sys, "argv", typed),
         patch.object(main, "_exit", sys.exit),  # The real ``_exit`` would kill pytest's process.
         patch.object(typer.main, "get_command", _built_once),

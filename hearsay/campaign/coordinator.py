@@ -1,60 +1,58 @@
 """Coordinate a campaign: hand out the remaining work, and record the results.
 
 A campaign consists of independent work items: making a run, repeating or shrinking a failed run, or
-running the canary.  Each finished item yields a record; if an item is performed twice, the first
-record counts.  When a campaign is resumed, the items without a record are performed.
+running the canary.  Each finished item yields a record.  When a campaign is resumed, the items
+without a record are performed.
+
+However ``Coordinator.run`` ends, ``Coordinator.wind_down`` follows.  It stops the runs that are
+under way, and checks them.
 """
 
 from __future__ import annotations
 
 import math
 from collections.abc import Callable, Iterable, Iterator
-from contextlib import closing
-from operator import attrgetter
-from pathlib import Path
+from contextlib import suppress
 from typing import Final, Protocol, Self
 
 import msgspec
 
 from hearsay.base.errors import BadInput, EnvironmentFailure
-from hearsay.base.wall_clock import RunClock, fresh_seed, utc_now
-from hearsay.campaign.code_changes.changed_lines import ChangedLines
-from hearsay.campaign.code_changes.code_under_test import code_under_test
+from hearsay.base.wall_clock import RunClock, monotonic_seconds
 from hearsay.campaign.code_changes.line_tracker import LineTracker
+from hearsay.campaign.ending.deadline import EndDeadline
+from hearsay.campaign.ending.reserve import full_disk_error
+from hearsay.campaign.ending.run_notes import RunNotes
+from hearsay.campaign.ending.stopped_runs import StoppedRuns
 from hearsay.campaign.estimates import Estimates
-from hearsay.campaign.failures.earlier_failures import EarlierFailure, with_retries
+from hearsay.campaign.failures.earlier_failures import with_retries
 from hearsay.campaign.failures.groups import Group, group_findings
 from hearsay.campaign.records import (
     KNOWN,
     CampaignDirectory,
-    CampaignLocked,
     CampaignRecord,
-    CampaignResults,
+    CanaryResult,
     EndReason,
     Record,
+    RerunResult,
     ShrinkJobResult,
     TaskResult,
     pending_tasks,
-    read_campaign,
 )
 from hearsay.campaign.sampling.applicability import adapted, has_sampled_faults
 from hearsay.campaign.sampling.startup import StartupTracker
 from hearsay.campaign.sampling.time_shares import TimeShares
 from hearsay.campaign.spec import (
     NO_CANARY,
-    Spec,
-    choices_of,
-    known_failures_of,
-    raw_run_options,
     tasks_of,
 )
-from hearsay.campaign.summary.summary import is_finished, planned_tasks, unfinished_tasks
+from hearsay.campaign.summary.summary import planned_tasks, unfinished_tasks
 from hearsay.campaign.task import Task, required_tasks
 from hearsay.campaign.triage import SHRINK_MARGIN_S, Triage
-from hearsay.campaign.workers.jobs import CanaryJob, Job, RerunJob, RunJob, ShrinkJob
-from hearsay.store.index import RunFilter, RunIndex
-from hearsay.store.provenance import git_commit
-from hearsay.store.store import CAMPAIGNS, RunDirectory, RunStore, make_unique_dir
+from hearsay.campaign.workers.jobs import CanaryJob, CheckJob, Job, RerunJob, RunJob, ShrinkJob
+from hearsay.store.store import RunDirectory, RunStore
+
+CHECKING_PHASE: Final = "checking the runs that were under way"
 
 # These numbers are guesses.
 OVERRUN_FACTOR: Final = 1.05
@@ -65,6 +63,10 @@ KNOWN_RUNS_KEPT_MAX: Final = 3
 
 class _OutOfTime(Exception):
     """The campaign has overrun its time limit while it shrank or repeated failed runs."""
+
+
+class _Interrupted(Exception):
+    """A signal has asked the campaign to end."""
 
 
 class _FailedFast(Exception):
@@ -87,10 +89,11 @@ class Workers(Protocol):
     def count(self) -> int:
         """Return the number of jobs (such as runs or shrinks) that can be executed in parallel."""
 
-    def imap_unordered(self, items: Iterable[Job]) -> Iterator[tuple[Job, Record]]:
+    def imap_unordered(self, items: Iterable[Job], /) -> Iterator[tuple[Job, Record]]:
         """Run the work items on the workers, and yield (item, result) as each one finishes.
 
-        ``items`` is consumed lazily, because earlier results may change which items remain.
+        ``items`` is consumed lazily, because earlier results may change which items remain.  If the
+        iterator is abandoned, the next call also yields the items that are still under way.
         """
 
 
@@ -100,52 +103,6 @@ class CampaignWatcher(Protocol):
     def on_phase(self, phase: str, total: int) -> None: ...
 
     def on_record(self, record: Record) -> None: ...
-
-
-def open_campaign(
-    store: Path,
-    file: Path | None,
-    spec: Spec,
-    text: str,
-    *,
-    resume: bool = False,
-    seed: int | None = None,
-    changes: ChangedLines | None = None,
-    earlier: tuple[EarlierFailure, ...] = (),
-) -> tuple[CampaignDirectory, CampaignRecord]:
-    """Create a campaign; or, if ``resume``, open an unfinished one with the same files and commit.
-
-    Only the user knows whether the system is unchanged: git does not see a server that was rebuilt.
-    Fresh seeds count up from ``seed``, if it is given.
-
-    Raises:
-        BadInput: The file of known failures, or an option of random runs, is wrong.
-        EnvironmentFailure: The store cannot be written.
-    """
-    folder = store / CAMPAIGNS / spec.name
-    now = utc_now()
-    record = CampaignRecord(
-        file=str(file or ""),
-        text=text,
-        spec=spec,
-        first_fresh=fresh_seed() if seed is None else seed,
-        started=now.strftime("%Y-%m-%dT%H:%M:%SZ"),
-        commit=git_commit(),
-        choices=choices_of(spec),
-        known=known_failures_of(spec),
-        subject=code_under_test(file, raw_run_options(spec)),
-        changes=changes,
-        earlier=earlier,
-    )
-    try:
-        RunStore(store).make_folder(folder)
-        if resume and (found := _find_resumable(folder, record)) is not None:
-            return found
-        directory = CampaignDirectory(make_unique_dir(folder, now.strftime("%Y%m%dT%H%M%SZ")))
-    except OSError as error:
-        raise EnvironmentFailure(f"cannot write {folder}: {error.strerror}") from error
-    directory.write(directory.record, msgspec.json.format(msgspec.json.encode(record)) + b"\n")
-    return directory, record
 
 
 class Coordinator:
@@ -162,6 +119,7 @@ class Coordinator:
         record: CampaignRecord,
         workers: Workers,
         watcher: CampaignWatcher,
+        deadline: EndDeadline | None = None,
     ) -> None:
         """Read the campaign's results so far; raise ``BadInput`` if they are malformed."""
         self.spec = record.spec
@@ -174,6 +132,15 @@ class Coordinator:
         self._watcher = watcher
         self._earlier = record.earlier
         self._choices = record.choices
+        self._has_known_failures = bool(record.known)
+        self._store = RunStore(directory.store)
+
+        self.deadline: Final = deadline or EndDeadline(monotonic_seconds)
+        self.notes: Final = RunNotes(directory.path)
+        self.stopped: Final = StoppedRuns(directory.store, directory.name, self.notes, self.tasks)
+        self.is_winding_down = False
+        self._trouble: EnvironmentFailure | None = None
+        """A full disk, or another reason why results cannot be stored."""
 
         self._clock = RunClock()
         # Estimate the time that was used before the campaign was resumed. Only the records of runs
@@ -190,26 +157,28 @@ class Coordinator:
 
         self._required = required_tasks(self.tasks)
         self._interrupted = unfinished_tasks(directory.path)
+        self._interrupted |= {note.task for note in self.stopped.unchecked()}
         self._started = set(self.results.by_task)
-        self._under_way: list[Job] = []
+        self.under_way: list[tuple[Job, float]] = []
+        """The jobs that workers have, each with the ``elapsed_s`` at which it began."""
         self._startup = StartupTracker(self.tasks, self.results)
         self._shares = TimeShares(record.spec.matrix)
         self._lines = LineTracker(record.changes)
         self._admitted = self._admit_tasks()
         self._estimates = Estimates(record.spec)
         self._sizes: dict[int, dict[str, float]] = {}
-        """The *sizes* (rate, length and failover time) of the runs that are under way."""
+        """The *sizes* (rate, length and failover time) of the runs that are about to begin."""
 
         for result in self.results.by_task.values():
-            self._resume_from(result)
+            self._adopt_options(result)
+            self._learn_from(result)
 
-    def _resume_from(self, result: TaskResult) -> None:
-        """Learn from a run that was made before the campaign was resumed."""
+    def _adopt_options(self, result: TaskResult) -> None:
+        """Give a task the options that its run had, perhaps before the campaign was resumed."""
         task = self.tasks[result.task].with_options(result.sizes)
         if result.requested_faults and has_sampled_faults(task, self._choices):
             task = task.with_faults(result.requested_faults)
         self.tasks[result.task] = task
-        self._learn_from(result)
 
     @property
     def elapsed_s(self) -> float:
@@ -231,11 +200,11 @@ class Coordinator:
 
     @property
     def has_runs_under_way(self) -> bool:
-        return any(isinstance(job, RunJob) for job in self._under_way)
+        return any(isinstance(job, RunJob | CheckJob) for job, _ in self.under_way)
 
     @property
     def is_examining_failure(self) -> bool:
-        return any(isinstance(job, ShrinkJob | RerunJob) for job in self._under_way)
+        return any(isinstance(job, ShrinkJob | RerunJob) for job, _ in self.under_way)
 
     @property
     def is_unable_to_start(self) -> bool:
@@ -250,16 +219,19 @@ class Coordinator:
 
         Raises:
             CannotRun: No random run could be made, not even with the system's defaults.
-            EnvironmentFailure: Records cannot be written, or no workers are left.
+            EnvironmentFailure: The disk is full, or no workers are left.
         """
+        self.notes.open()
         try:
+            if self.stopped.unchecked():
+                self._run_phase(CHECKING_PHASE, _PollingIterator(self._next_check))
             self._run_phase("self-test", self._canary_jobs())
             self._run_tasks()
             while items := self._triage_jobs():
                 # Whether a job still fits is checked again when a worker is free for it.
                 self._run_phase("shrinking and replaying", self._admit_jobs(items), len(items))
                 self._run_tasks()  # Time may be left.
-        except KeyboardInterrupt:
+        except _Interrupted:
             return EndReason.INTERRUPTED
         except _FailedFast:
             return EndReason.ENOUGH_FAILURES
@@ -271,18 +243,59 @@ class Coordinator:
             return EndReason.BUDGET_SPENT
         return self._end_reason
 
+    def wind_down(self) -> None:
+        """Stop the runs that are under way and check them, for as long as ``deadline`` allows."""
+        self.is_winding_down = True
+        self.deadline.on_search_over()
+        self.notes.request_stop()
+        if self._busy_tasks() or self.stopped.unchecked():
+            with suppress(_OutOfTime):
+                self._run_phase(CHECKING_PHASE, _PollingIterator(self._next_check))
+
+    def close(self) -> None:
+        """Record the violations that workers have stored, but had no time to report."""
+        # Only a check can tell whether a violation is a known one, so these runs stay unchecked.
+        if not self._has_known_failures:
+            for result in self.stopped.stored_violations():
+                self._adopt_options(result)
+                self._record_run(result)
+        self.notes.close()
+
     def check_deadline(self) -> None:
-        """End ``run`` if the time is over; call this while it waits.
+        """End ``run`` or ``wind_down`` if its time is over; call this while it waits.
 
         A run that has begun is always awaited, because it knows the time limit itself. So is the
         shrinking with which a campaign fails fast, which has a time limit of its own.
 
-        The workers call this from their ``on_tick``, so the error arises within ``run``, which
-        catches it.
+        The workers call this from their ``on_tick``, so the error arises within that method,
+        which catches it.
         """
+        if self.is_winding_down:
+            # Shrinking is not awaited: the violation is recorded, and the user can go on with it.
+            if self.deadline.seconds_left <= 0 or not self._busy_tasks():
+                raise _OutOfTime
+            return
+
+        self._raise_if_stopped()
         has_overrun = self.elapsed_s > OVERRUN_FACTOR * self._limit_s
         if has_overrun and not self.has_runs_under_way and not self._is_search_over:
             raise _OutOfTime
+
+    def _raise_if_stopped(self) -> None:
+        if self.is_winding_down:
+            return
+        if self._trouble is not None:
+            raise self._trouble
+        if self.deadline.is_signalled:
+            raise _Interrupted
+
+    def _busy_tasks(self) -> set[int]:
+        """Return the tasks whose run a worker is making or checking."""
+        jobs = (job for job, _ in self.under_way)
+        return {job.task.number for job in jobs if isinstance(job, RunJob | CheckJob | RerunJob)}
+
+    def _next_check(self) -> Job | None:
+        return self.stopped.next_check(self._busy_tasks())
 
     def _run_tasks(self) -> None:
         self._admitted = self._admit_tasks()
@@ -303,6 +316,7 @@ class Coordinator:
             task=task,
             seconds_left=None if limit_s is None else limit_s - self.elapsed_s,
             lines=self._lines.on_start(task),
+            sizes=self._sizes.pop(task.number, {}),
         )
 
     def _next_startup_check(self) -> Task | None:
@@ -320,43 +334,84 @@ class Coordinator:
     # --- recording results -----------------------------------------------------
 
     def _run_phase(self, phase: str, items: Iterable[Job], total: int = 1) -> None:
+        self._raise_if_stopped()
         self._watcher.on_phase(phase, total)
         for job, record in self._workers.imap_unordered(map(self._hand_out, items)):
-            self._under_way.remove(job)
+            del self.under_way[[other for other, _ in self.under_way].index(job)]
             if isinstance(record, TaskResult):
-                self._record_run(record)
+                assert isinstance(job, RunJob | CheckJob)
+                self._on_result(job, msgspec.structs.replace(record, sizes=job.sizes))
             else:
                 self._record_other_job(record)
+            self._raise_if_stopped()
 
     def _hand_out(self, job: Job) -> Job:
-        self._under_way.append(job)
+        self.under_way.append((job, self.elapsed_s))
         return job
 
-    def _record_run(self, result: TaskResult) -> None:
-        sizes = self._sizes.pop(result.task, {})
-        result = msgspec.structs.replace(result, at=round(self.elapsed_s, 1), sizes=sizes)
-        if self._is_redundant_known(result):
-            # Forget the run's path, so that ``delete_orphan_runs`` deletes it.
-            result = msgspec.structs.replace(result, run="")
-        if not self.results.add(result):
-            return  # The job was performed twice, and only its first result counts.
+    @property
+    def _is_stopping(self) -> bool:
+        return self.is_winding_down or self.deadline.is_signalled or self._trouble is not None
 
-        self._directory.append(result)
+    def _on_result(self, job: RunJob | CheckJob, result: TaskResult) -> None:
+        if result.verdict == "environment":
+            self._trouble = self._trouble or full_disk_error(self._store.root)
+
+        # A run that we have stopped, or that the disk had no room for, says nothing about its task
+        # unless it has come to a verdict.  If that were recorded, --resume would not make it again.
+        is_stopped = isinstance(job, CheckJob) or self._is_stopping
+        if is_stopped and result.verdict in ("inconclusive", "environment"):
+            if result.run:
+                self.stopped.on_checked(job.task, result.run)
+            return
+
+        if isinstance(job, CheckJob):
+            self._started.add(result.task)
+            self._adopt_options(result)
+        self._record_run(result)
+
+    def _append(self, record: Record, run: str) -> None:
+        """Store a record, and only then remove the note of its ``run``."""
+        try:
+            self._directory.append(record)
+        except EnvironmentFailure as error:
+            self._trouble = self._trouble or full_disk_error(self._store.root) or error
+        else:
+            self.notes.remove(run)
+
+    def _record_run(self, result: TaskResult) -> None:
+        run = result.run or result.logs
+        is_redundant = self._is_redundant_known(result)
+        result = msgspec.structs.replace(
+            result, at=round(self.elapsed_s, 1), run="" if is_redundant else result.run
+        )
+        if not self.results.add(result):
+            self.notes.remove(run)  # Another run of its task counts.
+            return
+
+        self._append(result, run)
+        if is_redundant:
+            self._store.delete(RunDirectory(self._store.root / run))
         self._learn_from(result)
         if result.has_failed:
             self._failure_count += 1
         if self.spec.fail_fast and result.verdict == "invalid":
             self._is_search_over = True
         self._watcher.on_record(result)
-        self._record_startup(result)
+        if not self._is_stopping:
+            self._record_startup(result)
 
     def _record_other_job(self, record: Record) -> None:
+        run = record.run if isinstance(record, RerunResult) else ""
+        if self._is_stopping and _may_be_cut_off(record):
+            self.notes.remove(run)
+            return
         if not self.results.add(record):
             return
-        self._directory.append(record)
+        self._append(record, run)
         self._watcher.on_record(record)
-        if self._is_search_over and isinstance(record, ShrinkJobResult):
-            raise _FailedFast  # The runs that are under way are not waited for.
+        if self._is_search_over and isinstance(record, ShrinkJobResult) and not self._is_stopping:
+            raise _FailedFast
 
     def _record_startup(self, result: TaskResult) -> None:
         task = self.tasks[result.task]
@@ -535,34 +590,12 @@ class _PollingIterator:
         return job
 
 
-def delete_orphan_runs(store: Path, campaign: str, results: CampaignResults) -> None:
-    """Delete the stored runs of a campaign that ``results`` does not mention.
-
-    These runs were interrupted, are duplicates, or repeat a known failure.  Call this only when no
-    worker is running.
-    """
-    with closing(RunIndex(store)) as index:
-        index.refresh()
-        found = index.search(RunFilter(campaign=campaign))
-    orphans = [run.name for run in found if run.name not in results.run_names]
-    for name in orphans:
-        RunStore(store).delete(RunDirectory(store / name))
-
-
-def _find_resumable(
-    folder: Path, wanted: CampaignRecord
-) -> tuple[CampaignDirectory, CampaignRecord] | None:
-    """Find the latest campaign in ``folder`` that can be resumed, or return ``None``.
-
-    It must be unfinished, have the same files and code as ``wanted``, and not be in use by another
-    process.
-    """
-    resume_key = attrgetter("text", "commit", "known", "subject", "changes")
-    for path in sorted((path for path in folder.iterdir() if path.is_dir()), reverse=True):
-        try:
-            record = read_campaign(path)
-            if resume_key(record) == resume_key(wanted) and not is_finished(path):
-                return CampaignDirectory(path), record
-        except BadInput, CampaignLocked:
-            continue
-    return None
+def _may_be_cut_off(record: Record) -> bool:
+    """Return whether a job may lack its result only because the campaign is ending."""
+    match record:
+        case RerunResult():
+            return record.verdict in ("inconclusive", "environment")
+        case ShrinkJobResult():
+            return bool(record.problem)
+        case _:
+            return isinstance(record, CanaryResult) and not record.runs

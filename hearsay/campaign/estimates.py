@@ -12,7 +12,7 @@ from hearsay.campaign.sampling.run_durations import durations_for
 from hearsay.campaign.sampling.values import TIME
 from hearsay.campaign.spec import Spec
 from hearsay.campaign.task import LIVE_OVERHEAD_S, Task
-from hearsay.campaign.workers.jobs import CanaryJob, Job, RerunJob, RunJob, ShrinkJob
+from hearsay.campaign.workers.jobs import CanaryJob, CheckJob, Job, RerunJob, RunJob, ShrinkJob
 from hearsay.checker.metrics.impact import Impact
 
 _SHRINK_USEFUL_MIN_S: Final = 5.0
@@ -74,7 +74,7 @@ class Estimates:
                 return max(usual_s, self._slowest_s[task.matrix])
             case RunJob(task=task) | RerunJob(task=task):
                 return self._slowest_s[task.matrix] or task.expected_seconds
-            case CanaryJob():
+            case CanaryJob() | CheckJob():
                 return 0.0
 
 

@@ -1,4 +1,4 @@
-"""The records of a campaign on disk.  A crash loses only the items that were being performed.
+"""The records of a campaign on disk.  A crash loses none that was written.
 
 ::
 
@@ -7,6 +7,8 @@
       records.jsonl     what was done: one record a line, synced before the next is written
       summary.json  summary.html  summary.md  junit.xml
       tests/            a pytest file for each new failure
+      under-way/        see ``run_notes``
+      .reserve-*        see ``reserve``
     runs/campaigns/<name>.failures.json     see ``earlier_failures``
 """
 
@@ -62,6 +64,14 @@ class EndReason(Enum):
     BUDGET_SPENT = "budget spent"
     ENOUGH_FAILURES = "enough failures"
     INTERRUPTED = "interrupted"
+    ERROR = "error"
+    """The disk was full, the workers were lost, or Hearsay has a bug."""
+    CANNOT_RUN = "cannot run"
+    """The system does not start.  This is final: resumed, the campaign would count those runs."""
+
+    @property
+    def is_resumable(self) -> bool:
+        return self in (EndReason.INTERRUPTED, EndReason.ERROR)
 
 
 class TaskResult(Struct, frozen=True, kw_only=True, tag="Ran"):
@@ -249,7 +259,10 @@ class CampaignRecord(Struct, frozen=True, kw_only=True):
 
 @dataclass(slots=True)
 class CampaignResults:
-    """A campaign's records, keyed by task number; of duplicate records, only the first is kept."""
+    """A campaign's records, keyed by task number.
+
+    If a job has several records, the first counts; but a violation replaces any other verdict.
+    """
 
     by_task: dict[int, TaskResult] = field(default_factory=dict)
     reruns: dict[int, list[RerunResult]] = field(default_factory=dict)
@@ -259,7 +272,7 @@ class CampaignResults:
 
     def add(self, record: Record) -> bool:
         """Add a job's result unless that job already has one; return whether it was added."""
-        if record.key in self._seen_keys:
+        if record.key in self._seen_keys and not self._is_first_violation(record):
             return False
         self._seen_keys.add(record.key)
         match record:
@@ -274,6 +287,13 @@ class CampaignResults:
             case _:
                 assert_never(record)
         return True
+
+    def _is_first_violation(self, record: Record) -> bool:
+        # Suppose that a worker dies, and that Dask makes its run again, which is valid this time.
+        # The files of the first run are checked later, and may prove a violation.
+        if not isinstance(record, TaskResult) or record.verdict != "invalid":
+            return False
+        return self.by_task[record.task].verdict != "invalid"
 
     def has_come_back(self, signature: str, retry: Task, tasks: Sequence[Task]) -> bool:
         """Return whether a run with the same options of the user as ``retry`` had ``signature``."""
@@ -326,6 +346,7 @@ class CampaignDirectory:
                 raise CampaignLocked(f"{path}: another process is running this campaign") from error
             raise EnvironmentFailure(f"{path}: cannot be locked: {error.strerror}") from error
         self._records_fd: int | None = None
+        self._unwritten = b""
 
     def __enter__(self) -> Self:
         return self
@@ -342,6 +363,10 @@ class CampaignDirectory:
     def name(self) -> str:
         """Return the name by which runs refer to this campaign: "nightly/20261128T021700Z"."""
         return f"{self.path.parent.name}/{self.path.name}"
+
+    @property
+    def store(self) -> Path:
+        return self.path.parents[2]
 
     @property
     def record(self) -> Path:
@@ -400,15 +425,25 @@ class CampaignDirectory:
         return results
 
     def append(self, record: Record) -> None:
-        """Write a record and sync it to disk; raise ``EnvironmentFailure`` if that fails."""
-        line = msgspec.json.encode(record) + b"\n"
+        """Write a record and sync it to disk.
+
+        Raises:
+            EnvironmentFailure: That has failed.  The next ``append`` or ``flush`` tries it again.
+        """
+        self._unwritten += msgspec.json.encode(record) + b"\n"
+        self.flush()
+
+    def flush(self) -> None:
+        """Write what ``append`` could not; raise ``EnvironmentFailure`` if that fails again."""
+        if not self._unwritten:
+            return
         with wrap_os_errors(self.records):
             if self._records_fd is None:
                 flags = os.O_WRONLY | os.O_APPEND | os.O_CREAT
                 self._records_fd = os.open(self.records, flags, 0o644)
-            written = os.write(self._records_fd, line)
-            if written < len(line):
-                raise EnvironmentFailure(f"{self.records}: the disk is full")
+            while self._unwritten:  # A full disk may take only a part of a line.
+                written = os.write(self._records_fd, self._unwritten)
+                self._unwritten = self._unwritten[written:]
             os.fsync(self._records_fd)
 
     def write(self, path: Path, data: bytes) -> None:

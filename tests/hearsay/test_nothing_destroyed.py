@@ -13,8 +13,7 @@ import pytest
 
 from hearsay.base.errors import BadInput
 from hearsay.base.names import NodeId
-from hearsay.campaign.coordinator import delete_orphan_runs
-from hearsay.campaign.records import CampaignDirectory, CampaignResults
+from hearsay.campaign.records import CampaignDirectory
 from hearsay.nemesis.disks.damage import DataFiles
 from hearsay.options.options import RunOptions
 from hearsay.store.index import FILE_NAME, VERDICTS, RunFilter
@@ -67,14 +66,13 @@ def test_pruning_spares_the_runs_of_other_programs(
     assert not (store / "latest").is_symlink()
 
 
-def test_pruning_and_sweeping_follow_no_link(store: Path, outside: Path) -> None:
+def test_pruning_follows_no_link(store: Path, outside: Path) -> None:
     inside, foreign = stored(store, RunOptions(seed=1), valid()), RunStore(outside).find("latest")
     (inside.path / "data").symlink_to(outside)
     (store / "register" / "linked").symlink_to(foreign.path)
     (store / "bank").symlink_to(foreign.path.parent)
     (store / FILE_NAME).symlink_to(outside / "file")
     assert [run.seed for run in prune(store, RunFilter(), keep=0)] == [1]
-    delete_orphan_runs(store, "nightly/1", CampaignResults())
     assert (store / "register" / "linked").exists()
     assert (store / FILE_NAME).is_symlink()
 
@@ -89,8 +87,8 @@ def test_a_downloaded_index_leads_to_no_run_outside_the_store(
     name = str(foreign) if is_absolute else os.path.relpath(foreign, store)
     with closing(sqlite3.connect(store / FILE_NAME)) as index, index:
         index.execute("update run set name = ?", (name,))
-    delete_orphan_runs(store, "nightly/1", CampaignResults())
-    assert prune(store, RunFilter(), keep=0) == []
+    assert name not in [run.name for run in prune(store, RunFilter(), keep=0)]
+    assert foreign.exists()
 
 
 @pytest.mark.parametrize("link", ["nodes/elsewhere", "nodes/n0/data", "nodes/n0/deep/data"])

@@ -7,8 +7,7 @@ from the current campaign, and so is a run that this campaign could have chosen 
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Sequence
-from contextlib import suppress
+from collections.abc import Callable, Iterable, Sequence
 from enum import Enum
 from pathlib import Path
 from typing import Final
@@ -18,7 +17,7 @@ from msgspec import Struct
 from msgspec.structs import replace
 
 from hearsay.base.errors import BadInput
-from hearsay.base.files import read_json, wrap_os_errors, write_atomically
+from hearsay.base.files import read_json
 from hearsay.campaign.sampling.values import CONCURRENCY, FAULTS, KEYS, NO_FAULTS, TIME, Choices
 from hearsay.campaign.spec import check_task, sampled_task
 from hearsay.campaign.task import Task
@@ -88,17 +87,30 @@ def failures_file(store: Path, campaign_name: str) -> Path:
 
 
 def read_failures(file: Path) -> tuple[EarlierFailure, ...]:
-    """Return the failures in ``file``, if it exists; raise ``BadInput`` if it is malformed."""
-    return read_json(file, tuple[EarlierFailure, ...]) if file.exists() else ()
+    """Return the failures in ``file``, if it exists; raise ``BadInput`` if it cannot be read."""
+    try:
+        return read_json(file, tuple[EarlierFailure, ...]) if file.exists() else ()
+    except BadInput as error:
+        raise BadInput(
+            f"{error}; this file keeps the failures of earlier campaigns, and is left as it is."
+            " Use the version of Hearsay that wrote it, repair it, or move it away to forget them."
+            " If CI restores it, delete that cache; on GitHub, its keys begin with hearsay-failures"
+        ) from error
 
 
 def update_failures(
-    file: Path, retried: Iterable[RetriedFailure], new: Iterable[EarlierFailure]
+    file: Path,
+    retried: Iterable[RetriedFailure],
+    new: Iterable[EarlierFailure],
+    write: Callable[[Path, bytes], None],
 ) -> None:
-    """Store what a campaign has learned; raise ``EnvironmentFailure`` if that fails."""
-    failures = {}
-    with suppress(BadInput):  # Read it again, since another campaign may have written to it.
-        failures = {failure.key: failure for failure in read_failures(file)}
+    """Store what a campaign has learned, by calling ``write``.
+
+    Raises:
+        BadInput: The file can no longer be read, and so is not written.
+    """
+    # Read it again, since another campaign may have written to it.
+    failures = {failure.key: failure for failure in read_failures(file)}
 
     for retry in retried:
         if retry.recurrence is not Recurrence.UNDECIDED:
@@ -108,8 +120,7 @@ def update_failures(
 
     kept = [failure for failure in failures.values() if failure.misses < MISSES_MAX]
     if kept or file.exists():
-        with wrap_os_errors(file):
-            write_atomically(file, msgspec.json.format(msgspec.json.encode(kept)) + b"\n")
+        write(file, msgspec.json.format(msgspec.json.encode(kept)) + b"\n")
 
 
 def with_retries(

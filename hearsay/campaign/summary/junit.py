@@ -12,7 +12,7 @@ from typing import Final
 from xml.etree import ElementTree as ET
 
 from hearsay.campaign.failures.groups import signature_of
-from hearsay.campaign.records import CampaignResults, TaskResult
+from hearsay.campaign.records import CampaignResults, EndReason, TaskResult
 from hearsay.campaign.summary import wording
 from hearsay.campaign.summary.summary import Summary
 from hearsay.campaign.task import Task
@@ -44,10 +44,13 @@ def junit(summary: Summary, tasks: Sequence[Task], results: CampaignResults) -> 
     # Otherwise a campaign that made too few runs, or missed its canary, would look green.
     if summary.exit_code and not has_failed_case:
         problem = f"{wording.headline(summary)} {wording.describe_end_reason(summary)}"
+        if summary.ending is EndReason.ERROR:
+            problem += f" The error: {summary.inconclusive_reasons[0].detail}"
 
     properties = {"campaign": summary.campaign, **wording.versions(summary)}
     notes = [
         *wording.earlier_lines(summary),
+        *wording.stopped_lines(summary),
         *wording.left_out_lines(summary),
         *wording.warnings(summary),
     ]

@@ -60,8 +60,8 @@ def _heading(summary: Summary) -> Iterator[str]:
     yield " · ".join((f"Campaign {_code_span(summary.campaign)}", *tested))
     if summary.ending is not EndReason.COMPLETE:
         yield f"**{wording.describe_end_reason(summary)}**"
-    left_out = (f"- {_code_span(line)}" for line in wording.left_out_lines(summary))
-    yield "\n".join(_truncate_section(left_out))
+    undone = (*wording.stopped_lines(summary), *wording.left_out_lines(summary))
+    yield "\n".join(_truncate_section(f"- {_code_span(line)}" for line in undone))
 
 
 def _failure_section(group: FailureGroup, summary: Summary) -> Iterator[str]:

@@ -15,6 +15,7 @@ from hearsay.base.exit_codes import ExitCode, worst
 from hearsay.base.files import confined, read_json
 from hearsay.base.installation import DISTRIBUTION
 from hearsay.campaign.code_changes.line_tracker import LinesSummary, summarize_lines
+from hearsay.campaign.ending.stopped_runs import StoppedRun
 from hearsay.campaign.failures.earlier_failures import Recurrence, RetriedFailure
 from hearsay.campaign.failures.groups import Group, pending_shrinks
 from hearsay.campaign.failures.known_failures import suggest_entry
@@ -37,7 +38,7 @@ from hearsay.campaign.summary.table import (
 )
 from hearsay.campaign.task import Task
 from hearsay.checker.metrics.impact import Impact
-from hearsay.checker.verdicts.causes import RULES
+from hearsay.checker.verdicts.causes import RULES, Cause
 from hearsay.nemesis.kinds.kinds import without_variant
 from hearsay.store.run_warnings import WarningKind
 from hearsay.store.store import CAMPAIGNS
@@ -147,6 +148,7 @@ class Summary(Struct, frozen=True, kw_only=True):
         tasks: The number of planned runs; of extra ones, only those that were made.
         left_out: The combinations of options that got no run, each with the number of its matrix.
         unfinished: The numbers of the tasks that were under way when it ended.
+        stopped: The runs that did not come to their end, and have shown no violation.
         counts: The number of runs for each verdict.
         impacts: What the faults did, in the "live" and in the "simulated" runs.
         calls: The number of successful calls in the runs that were checked.
@@ -173,6 +175,7 @@ class Summary(Struct, frozen=True, kw_only=True):
     tasks: int
     left_out: tuple[str, ...] = ()
     unfinished: tuple[int, ...] = ()
+    stopped: tuple[StoppedRun, ...] = ()
     counts: dict[str, int]
     impacts: dict[str, Impact] = {}
     calls: int = 0
@@ -228,20 +231,27 @@ def summarize(
     seconds: float,
     tests: Mapping[int, str] | None = None,
     unfinished: Iterable[int] = (),
+    stopped: Sequence[StoppedRun] = (),
+    error: tuple[str, ExitCode] | None = None,
 ) -> Summary:
     """Return the summary of a campaign that has ended or was interrupted.
 
     ``tests`` has the path of each group's pytest file, by the task number of its first run.
+    ``error`` has the message and the exit code of the error that has ended the campaign.
     """
     planned = planned_tasks(tasks, results)
     table = summary_table(planned, results)
-    reasons = tuple(inconclusive_reasons(record, tasks, results, end_reason, table))
+    reasons = (
+        *_error_reasons(error),
+        *inconclusive_reasons(record, tasks, results, end_reason, table),
+        *_unchecked_reasons(stopped),
+    )
     code = _campaign_exit_code(results, reasons)
     runs = results.by_task.values()
     counts = _verdict_counts(runs)
 
     # If the campaign has used its whole budget, a failure that is not shrunk was found too late.
-    has_stopped_early = end_reason in (EndReason.INTERRUPTED, EndReason.ENOUGH_FAILURES)
+    has_stopped_early = end_reason not in (EndReason.COMPLETE, EndReason.BUDGET_SPENT)
     found_too_late = [] if has_stopped_early else pending_shrinks(groups, record.spec.budget.groups)
 
     return Summary(
@@ -261,6 +271,7 @@ def summarize(
             f"matrix {task.matrix + 1}: {task.user_options}" for task in _left_out(tasks, results)
         ),
         unfinished=tuple(sorted(unfinished)),
+        stopped=tuple(stopped),
         counts=counts,
         impacts=_impacts_by_mode(tasks, runs),
         calls=sum(result.calls for result in runs if result.is_conclusive),
@@ -282,8 +293,20 @@ def summarize(
         changed_lines=summarize_lines(record.changes, runs) if record.changes else None,
         known_file=record.spec.known,
         known=tuple(_known_summaries(record, results)),
-        earlier=tuple(_retried_failures(record, tasks, results)),
+        earlier=tuple(retried_failures(record, tasks, results)),
     )
+
+
+def _error_reasons(error: tuple[str, ExitCode] | None) -> Iterator[InconclusiveReason]:
+    if error is not None:
+        message, code = error
+        cause = Cause.USER_ERROR if code is ExitCode.BAD_INPUT else Cause.NOT_RUN
+        yield InconclusiveReason(cause, message, headline="an error ended the campaign")
+
+
+def _unchecked_reasons(stopped: Sequence[StoppedRun]) -> Iterator[InconclusiveReason]:
+    if any(run.command for run in stopped):
+        yield InconclusiveReason(Cause.INTERRUPTED, "not all runs were checked")
 
 
 def _summarize_canary(results: CampaignResults) -> CanarySummary | None:
@@ -330,9 +353,9 @@ def _campaign_exit_code(
 
 
 def is_finished(path: Path) -> bool:
-    """Return whether the campaign in the directory ``path`` ended without an interruption."""
+    """Return whether the campaign in the directory ``path`` has ended for good."""
     try:
-        return read_summary(path).ending is not EndReason.INTERRUPTED
+        return not read_summary(path).ending.is_resumable
     except BadInput:
         return False
 
@@ -387,9 +410,10 @@ def _known_summaries(record: CampaignRecord, results: CampaignResults) -> Iterat
         )
 
 
-def _retried_failures(
+def retried_failures(
     record: CampaignRecord, tasks: Sequence[Task], results: CampaignResults
 ) -> Iterator[RetriedFailure]:
+    """Yield what the campaign has learned about each earlier failure."""
     for index, failure in enumerate(record.earlier):
         retries = [task for task in tasks if task.earlier_failure == index]
         made = filter(None, (results.by_task.get(task.number) for task in retries))

@@ -46,7 +46,7 @@ def headline(summary: Summary) -> str:
 def describe_results(summary: Summary) -> str:
     """Say what the campaign found: "no violation in 212 runs (7 live, 205 simulated), 2 min."."""
     if not summary.done:
-        return "nothing was run."
+        return "no run came to its end." if summary.unfinished else "nothing was run."
 
     runs = format_count(summary.done, "run")
     modes = {mode: count for mode, count in summary.runs_by_mode.items() if count}
@@ -277,6 +277,18 @@ def earlier_lines(summary: Summary) -> list[str]:
     ]
 
 
+def stopped_lines(summary: Summary) -> list[str]:
+    """Name the runs that did not come to their end, and the commands that check the unchecked."""
+    return [
+        printable(
+            f"A stopped run was not checked. To check it: {stopped.command}"
+            if stopped.command
+            else f"A stopped run had shown no violation, and is kept: {stopped.run}"
+        )
+        for stopped in summary.stopped
+    ]
+
+
 def left_out_lines(summary: Summary) -> list[str]:
     """Name the combinations of options for which the campaign had no time."""
     if summary.ending is not EndReason.BUDGET_SPENT:
@@ -357,6 +369,13 @@ def describe_end_reason(summary: Summary) -> str:
             return (
                 f"The campaign was interrupted{rest}. To go on, repeat the command with --resume."
             )
+        case EndReason.ERROR:
+            return (
+                "An error ended the campaign. To go on, remove its cause, and repeat the command"
+                " with --resume."
+            )
+        case EndReason.CANNOT_RUN:
+            return "The campaign gave up, because the system does not start."
         case _:
             assert_never(summary.ending)
 

@@ -58,6 +58,7 @@ class DaskWorkers:
         """
         self._settings = settings
         self._on_tick = on_tick
+        self._in_flight: dict[Any, Job] = {}
         self._resources = ExitStack()
         try:
             cluster: Any = scheduler
@@ -72,6 +73,8 @@ class DaskWorkers:
             self._client = Client(cluster, timeout=CONNECT_TIMEOUT_S)
             self._resources.callback(self._client.close)
             self._client.wait_for_workers(1, timeout=CONNECT_TIMEOUT_S)
+            if scheduler is None:
+                self._client.run(os.setsid)  # Or Ctrl-C would end the workers before their checks.
         except (OSError, TimeoutError, ValueError) as error:
             self._resources.close()
             problem = "cannot start a Dask cluster on this machine"
@@ -84,6 +87,10 @@ class DaskWorkers:
 
     def __exit__(self, *_: object) -> None:
         self._resources.close()
+
+    def kill(self) -> None:
+        """Give up the unfinished jobs.  Dask cannot end one that has begun."""
+        self._in_flight.clear()
 
     @property
     def count(self) -> int:
@@ -98,7 +105,7 @@ class DaskWorkers:
                 the run store is missing on its machine.
         """
         waiting = iter(jobs)
-        in_flight = dict[Any, Job]()
+        in_flight = self._in_flight  # An abandoned call leaves its jobs to the next.
         self._submit(waiting, in_flight)
         while in_flight:
             with suppress(TimeoutError):

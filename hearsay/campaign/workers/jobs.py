@@ -2,12 +2,14 @@
 
 from __future__ import annotations
 
+from pathlib import Path
 from typing import Final, TypeAlias
 
 from msgspec import Struct
 
 from hearsay.campaign.failures.known_failures import KnownFailure
 from hearsay.campaign.task import Task
+from hearsay.store.store import CAMPAIGNS
 from hearsay.system_under_test.programs.processes.line_coverage import Line
 
 RESERVED_SHARE: Final = 1 / 5
@@ -70,17 +72,32 @@ class WorkerSettings(Struct, frozen=True, kw_only=True):
     known: tuple[KnownFailure, ...] = ()
     folder: str = "."
 
+    @property
+    def directory(self) -> Path:
+        """Return the directory that has the campaign's own files."""
+        return Path(self.store, CAMPAIGNS, self.campaign)
+
 
 class RunJob(Struct, frozen=True, kw_only=True, tag=True):
     """A job for a campaign worker: make and check the run that ``task`` describes.
 
     ``seconds_left`` is the time that the campaign has left, or ``None`` if it has no limit.
     If there are ``lines``, the run is measured to learn which of them it executes.
+    ``sizes`` are the options of ``task`` that the campaign has adapted to the system.
     """
 
     task: Task
     seconds_left: float | None = None
     lines: frozenset[Line] = frozenset()
+    sizes: dict[str, float] = {}
+
+
+class CheckJob(Struct, frozen=True, kw_only=True, tag=True):
+    """A job for a campaign worker: check the stored ``run`` of a ``RunJob`` that never reported."""
+
+    task: Task
+    run: str
+    sizes: dict[str, float] = {}
 
 
 class RerunJob(Struct, frozen=True, kw_only=True, tag=True):
@@ -111,4 +128,4 @@ class CanaryJob(Struct, frozen=True, kw_only=True, tag=True):
     bug: str
 
 
-Job: TypeAlias = RunJob | RerunJob | ShrinkJob | CanaryJob
+Job: TypeAlias = RunJob | CheckJob | RerunJob | ShrinkJob | CanaryJob

@@ -3,47 +3,40 @@
 from __future__ import annotations
 
 import dataclasses
-from collections.abc import Callable, Mapping
-from contextlib import suppress
+from collections.abc import Callable, Iterable, Iterator, Mapping
+from contextlib import ExitStack, suppress
 from dataclasses import dataclass
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, Final, Self
 
-import msgspec
 from msgspec.structs import replace
-from rich.console import Console
 
-from hearsay.base import mounts
 from hearsay.base.errors import BadInput, BadOption, HearsayError
 from hearsay.base.exit_codes import ExitCode
-from hearsay.base.files import wrap_os_errors
 from hearsay.base.operating_system import cpu_count
-from hearsay.base.wall_clock import utc_now
+from hearsay.base.wall_clock import monotonic_seconds
 from hearsay.campaign.code_changes.changed_lines import NO_BASE, changed_lines
-from hearsay.campaign.coordinator import CannotRun, Coordinator, delete_orphan_runs, open_campaign
+from hearsay.campaign.coordinator import Coordinator
+from hearsay.campaign.ending.deadline import EndDeadline
+from hearsay.campaign.ending.reserve import Reserve
 from hearsay.campaign.failures.earlier_failures import (
-    EarlierFailure,
     failures_file,
     read_failures,
-    update_failures,
 )
-from hearsay.campaign.failures.regression_tests import write_tests
+from hearsay.campaign.opening import open_campaign
 from hearsay.campaign.records import (
-    CampaignDirectory,
     CampaignRecord,
-    EndReason,
+    Record,
 )
 from hearsay.campaign.spec import Spec, default_spec, first_seed, raw_run_options, read_spec
-from hearsay.campaign.summary.junit import junit, junit_of_error
-from hearsay.campaign.summary.markdown import markdown, markdown_of_error
-from hearsay.campaign.summary.summary import Summary, summarize
-from hearsay.campaign.workers.jobs import WorkerSettings
+from hearsay.campaign.workers.jobs import Job, WorkerSettings
 from hearsay.campaign.workers.workers import LocalWorkers
 from hearsay.cli.arguments.options import with_system_argument
 from hearsay.cli.manual import manual_root
-from hearsay.cli.output.terminal import Terminal
-from hearsay.cli.signals import interrupted_once
-from hearsay.cli.web.campaign_page import render_campaign_page
+from hearsay.cli.running.campaign_console import CampaignConsole
+from hearsay.cli.running.campaign_end import CampaignEnd, Exports
+from hearsay.cli.running.campaign_progress import CampaignProgress
+from hearsay.cli.signals import interrupted_once_until_exit, on_stop_signal
 from hearsay.options.parsing import system_in
 from hearsay.options.system_table import BUILT_IN
 from hearsay.planning.system_file import load_system
@@ -51,7 +44,6 @@ from hearsay.system_under_test.interface.system import overrides
 
 if TYPE_CHECKING:
     from hearsay.campaign.workers.dask_workers import DaskWorkers
-from hearsay.cli.running.campaign_output import CampaignProgress, print_summary
 
 DEFAULT_BUDGET_S: Final = 300.0
 """The default time limit of a campaign without a file."""
@@ -86,6 +78,10 @@ class CampaignOptions:
             if value is not None and value is not False
         }
 
+    @property
+    def exports(self) -> Exports:
+        return Exports(junit=self.junit, markdown=self.markdown)
+
     def validate(self) -> None:
         """Raise ``BadInput`` if options contradict each other; the message names them."""
         if self.scheduler is not None and self.dask:
@@ -113,41 +109,36 @@ class CampaignOptions:
 def run_campaign(options: CampaignOptions, store: Path) -> ExitCode:
     """Run a campaign, or what is left of it, and return the worst exit code of all runs.
 
-    SIGINT and SIGTERM end it with a summary of what was done; ``--resume`` goes on from there.
+    A signal or an error ends it with a summary of what was done; ``--resume`` goes on from there.
     """
     options = options.with_argument_resolved()
     options.validate()
-    console = Terminal()
-    try:
-        if options.file is None:
-            spec, resume_key = default_spec(
-                options.raw_options, options.seconds or DEFAULT_BUDGET_S
+    console = CampaignConsole()
+    with interrupted_once_until_exit():
+        try:
+            spec, resume_key = _read_spec(options)
+            earlier_file = failures_file(store, spec.name)
+            end = execute_campaign(
+                options, spec, resume_key, store, console, earlier_failures_file=earlier_file
             )
-        else:
-            spec, resume_key = read_spec(options.file, options.raw_options)
-        budget = replace(spec.budget, seconds=options.seconds or spec.budget.seconds)
-        spec = replace(spec, budget=budget, known=str(options.known or spec.known))
-        if options.fail_fast is not None:
-            spec = replace(spec, fail_fast=options.fail_fast)
-        summary, directory = execute_campaign(
-            options,
-            spec,
-            resume_key,
-            store,
-            console,
-            earlier_failures_file=failures_file(store, spec.name),
-        )
-    except (HearsayError, KeyboardInterrupt) as error:
-        problem = str(error) or "It was interrupted before its first run."
-        with suppress(HearsayError):  # The first error is the one to report.
-            _export(options, junit_of_error(problem), markdown_of_error(problem))
-        raise
+        except (Exception, KeyboardInterrupt) as error:
+            with suppress(HearsayError):  # The first error is the one to report.
+                options.exports.write_error(str(error) or "It was interrupted before it began.")
+            raise
+        return end.report(console, store, verbose=options.verbose)
 
-    try:
-        _export(options, directory.junit.read_bytes(), markdown(summary))
-    finally:
-        print_summary(console, summary, store, verbose=options.verbose)
-    return ExitCode(summary.exit_code)
+
+def _read_spec(options: CampaignOptions) -> tuple[Spec, str]:
+    """Return what the campaign is to do, and the text that a resumed one must have, too."""
+    if options.file is None:
+        spec, resume_key = default_spec(options.raw_options, options.seconds or DEFAULT_BUDGET_S)
+    else:
+        spec, resume_key = read_spec(options.file, options.raw_options)
+    budget = replace(spec.budget, seconds=options.seconds or spec.budget.seconds)
+    spec = replace(spec, budget=budget, known=str(options.known or spec.known))
+    if options.fail_fast is not None:
+        spec = replace(spec, fail_fast=options.fail_fast)
+    return spec, resume_key
 
 
 def execute_campaign(
@@ -155,27 +146,28 @@ def execute_campaign(
     spec: Spec,
     resume_key: str,
     store: Path,
-    console: Console,
+    console: CampaignConsole,
     *,
     earlier_failures_file: Path | None = None,
-) -> tuple[Summary, CampaignDirectory]:
-    """Make the runs of ``spec`` and write the summary.
+) -> CampaignEnd:
+    """Make the runs of ``spec`` and write the summaries.
 
     The failures in ``earlier_failures_file`` are tried first, and the new ones are added to it.
+    Once the campaign has begun, errors and signals only become part of the result.  So this takes
+    over the signals, and must be called in ``interrupted_once_until_exit``.
 
     Raises:
-        BadInput: An option, the file of known failures or the user's code is wrong.
-        EnvironmentFailure: The store cannot be written, or no run can be made.
+        BadInput: An option, the user's code, or a file of known or earlier failures is wrong.
+        EnvironmentFailure: The store cannot be written.
     """
     has_built_in = BUILT_IN in map(system_in, raw_run_options(spec))
     if not has_built_in and options.base not in (None, NO_BASE):
         raise BadOption("--base", "only the lines of the built-in cluster can be measured")
-    try:
-        earlier = read_failures(earlier_failures_file) if earlier_failures_file else ()
-    except BadInput as error:  # In CI's cache, a broken file would stop every later campaign.
-        console.print(f"warning: earlier failures are not tried: {error}", style="yellow")
-        earlier = ()
+    earlier = read_failures(earlier_failures_file) if earlier_failures_file else ()
+    changes = changed_lines(options.base) if has_built_in else None
 
+    deadline = EndDeadline(monotonic_seconds)
+    on_stop_signal(deadline.on_signal)
     directory, record = open_campaign(
         store,
         options.file,
@@ -183,15 +175,10 @@ def execute_campaign(
         resume_key,
         resume=options.resume,
         seed=options.raw_options.get("seed"),
-        changes=changed_lines(options.base) if has_built_in else None,
+        changes=changes,
         earlier=earlier,
+        on_note=console.print,
     )
-    has_begun = directory.records.exists() or directory.summary.exists()
-    if options.resume and not has_begun:
-        console.print(
-            "There is nothing to resume, so a new campaign begins: no interrupted campaign has the"
-            " same files and code."
-        )
 
     # A resumed campaign keeps its stored options, except for --budget, --keep and --fail-fast.
     budget = replace(record.spec.budget, seconds=options.seconds or record.spec.budget.seconds)
@@ -214,44 +201,39 @@ def execute_campaign(
         known=record.known,
         folder=str(Path.cwd()),
     )
-    with directory, interrupted_once():
-        with _make_workers(options, record, settings, progress.on_tick) as workers:
-            coordinator = Coordinator(directory, record, workers, progress)
-            progress.attach(coordinator, first_seed(record.spec, record.first_fresh))
-            try:
-                with progress.line:
-                    end_reason = coordinator.run()
-            except CannotRun as failure:
-                mounts.remove_tree(directory.path)  # Resumed, it would count these failures.
-                raise failure.error from None
+    with directory, Reserve(directory.path) as reserve, ExitStack() as stack:
+        workers: LocalWorkers | DaskWorkers | _NoWorkers
+        try:
+            workers = _make_workers(options, record, settings, progress.on_tick)
+            stack.enter_context(workers)
+        except Exception as error:  # noqa: BLE001  A resumed campaign has results to report.
+            workers = _NoWorkers(error)
+        coordinator = Coordinator(directory, record, workers, progress, deadline)
+        progress.attach(coordinator, first_seed(record.spec, record.first_fresh))
 
-        delete_orphan_runs(store, directory.name, coordinator.results)
-        summary = _write_results(directory, store, record, coordinator, end_reason)
-        if earlier_failures_file:
-            new = (
-                EarlierFailure.of(
-                    group.signature, directory.name, coordinator.tasks[group.first.task]
-                )
-                for group in coordinator.groups()
-                if group.is_violation
-            )
-            update_failures(earlier_failures_file, summary.earlier, new)
-    return summary, directory
+        end = CampaignEnd(directory, record, coordinator)
+        with progress.line:
+            end.run()
+            end.attempt(coordinator.wind_down)
+        end.attempt(workers.kill)
+        end.attempt(coordinator.close)
+        end.write(reserve, options.exports, earlier_failures_file)
+        end.attempt(stack.close)  # Only now, because Dask may take seconds for that.
+    return end
 
 
-def _export(options: CampaignOptions, junit_xml: bytes, text: str) -> None:
-    """Write the files that ``--junit`` and ``--markdown`` name."""
-    if options.markdown is not None:
-        _write(options.markdown, text.encode(), mode="ab")
-    if options.junit is not None:  # Last, so that it is never green after an error here.
-        _write(options.junit, junit_xml, mode="wb")
+@dataclass(frozen=True, slots=True)
+class _NoWorkers:
+    """Stands for workers that could not be started; their ``error`` ends the campaign."""
 
+    error: Exception
+    count: int = 1
 
-def _write(path: Path, data: bytes, *, mode: str) -> None:
-    with wrap_os_errors(path):
-        path.parent.mkdir(parents=True, exist_ok=True)
-        with path.open(mode) as file:
-            file.write(data)
+    def imap_unordered(self, _: Iterable[Job], /) -> Iterator[tuple[Job, Record]]:
+        raise self.error
+
+    def kill(self) -> None:
+        pass
 
 
 def _make_workers(
@@ -283,38 +265,3 @@ def _make_workers(
             f"Dask is not installed ({error}); install it: pip install distributed"
         ) from error
     return DaskWorkers(settings, options.scheduler, jobs, on_tick)
-
-
-def _write_results(
-    directory: CampaignDirectory,
-    store: Path,
-    record: CampaignRecord,
-    coordinator: Coordinator,
-    end_reason: EndReason,
-) -> Summary:
-    """Write the tests and the summary in all formats; return the summary.
-
-    ``summary.json`` is written last, because a later start reads it to tell whether the campaign
-    has finished.
-    """
-    summary = summarize(
-        directory.name,
-        record,
-        coordinator.tasks,
-        coordinator.results,
-        coordinator.groups(),
-        end_reason=end_reason,
-        ended=utc_now().strftime("%Y-%m-%dT%H:%M:%SZ"),
-        seconds=coordinator.elapsed_s,
-        tests=write_tests(directory, store, coordinator.groups(), record.subject.repository),
-        unfinished=coordinator.unfinished,
-    )
-    directory.write(directory.markdown, markdown(summary).encode())
-    directory.write(
-        directory.page, render_campaign_page(summary).encode("utf-8", "xmlcharrefreplace")
-    )
-    junit_xml = junit(summary, coordinator.tasks, coordinator.results)
-    directory.write(directory.junit, junit_xml)
-    encoded = msgspec.json.format(msgspec.json.encode(summary), indent=2)
-    directory.write(directory.summary, encoded + b"\n")
-    return summary

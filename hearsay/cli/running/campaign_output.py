@@ -1,4 +1,4 @@
-"""Print the progress and the result of a campaign.
+"""Print the result of a campaign.
 
 The console gets the result, the proof and the next command.  The page has everything else, and
 ``--verbose`` prints most of that, too.
@@ -6,7 +6,6 @@ The console gets the result, the proof and the next command.  The page has every
 
 from __future__ import annotations
 
-from collections import Counter
 from collections.abc import Iterator, Sequence
 from pathlib import Path
 from typing import Final
@@ -16,15 +15,12 @@ from rich.table import Table
 
 from hearsay.base.exit_codes import ExitCode
 from hearsay.base.files import short_path
-from hearsay.campaign.coordinator import Coordinator
-from hearsay.campaign.failures.groups import signature_of
-from hearsay.campaign.records import KNOWN, TOLERATED, EndReason, Record, TaskResult
+from hearsay.campaign.records import KNOWN, TOLERATED, EndReason
 from hearsay.campaign.summary import wording
 from hearsay.campaign.summary.summary import FailureGroup, Summary
 from hearsay.cli.inspecting.runs import warn_if_large
 from hearsay.cli.output.run_summary import first_warnings
-from hearsay.cli.running.progress_line import ProgressLine
-from hearsay.histories.text.formatting import describe_elapsed, format_count
+from hearsay.histories.text.formatting import format_count
 from hearsay.report.text import COLOURS
 from hearsay.store.store import RunDirectory
 from hearsay.worlds.run_result import debug_lines
@@ -33,82 +29,6 @@ GROUPS_MAX: Final = 4
 """The console shows the first failure with its proof, and this many in all."""
 LEFT_OUT_MAX: Final = 5
 """The console names this many of the combinations of options that got no run."""
-
-
-class CampaignProgress:
-    """Shows how far a campaign has come, and names the first invalid run of each kind at once."""
-
-    def __init__(self, console: Console, store: Path) -> None:
-        self.line = ProgressLine(console)
-        self._console = console
-        self._store = store
-        self._coordinator: Coordinator | None = None
-        self._phase = ""
-        self._done = 0
-        self._total = 0
-        self._counts: Counter[str] = Counter()
-        self._signatures: set[str] = set()
-        self._overtime_messages: set[str] = set()
-
-    def attach(self, coordinator: Coordinator, seed: int | None) -> None:
-        """Print the size of the campaign, and how much of it was done before."""
-        self._coordinator = coordinator
-        before, limit_s = coordinator.results.by_task, coordinator.spec.budget.seconds
-        self._counts.update(result.verdict for result in before.values())
-        count = sum(not task.is_startup_check for task in coordinator.tasks)
-        size = (
-            f"Making {format_count(count, 'run')}"
-            if limit_s is None
-            else f"Testing for up to {describe_elapsed(limit_s)}"
-        )
-        seeds = "" if seed is None else f", from seed {seed}"
-        resumed = (
-            f"; {format_count(len(before), 'run')} made before the interruption" if before else ""
-        )
-        self._console.print(f"{size}{seeds}{resumed}.", style="dim")
-
-    def on_tick(self) -> None:
-        """End the campaign if its time is over; else show the progress, by time or by runs."""
-        assert self._coordinator is not None
-        # This is the only callback while the workers are awaited, so it enforces the deadline.
-        self._coordinator.check_deadline()  # ``Coordinator.run`` catches what this raises.
-        seconds, limit_s = self._coordinator.elapsed_s, self._coordinator.spec.budget.seconds
-        if limit_s is None:
-            fraction = self._done / max(self._total, 1)
-            stage = f"{self._phase}, {self._done:,} of {self._total:,} done"
-        else:
-            fraction, stage = seconds / limit_s, self._phase
-            if seconds > limit_s:
-                self._explain_overtime(self._coordinator)
-        self.line.show(seconds, f"{stage}: {wording.format_counts(self._counts)}", fraction)
-
-    def _explain_overtime(self, coordinator: Coordinator) -> None:
-        if coordinator.has_runs_under_way:
-            message = (
-                "The time is up; waiting for the runs under way. Live ones are cut short, unless"
-                " they are already failing, or have hardly begun."
-            )
-        elif coordinator.is_examining_failure:
-            message = "The time is up, but a failed run is still being shrunk or repeated."
-        else:
-            return
-
-        if message not in self._overtime_messages:
-            self._overtime_messages.add(message)
-            self._console.print(message, style="dim")
-
-    def on_phase(self, phase: str, total: int) -> None:
-        self._phase, self._done, self._total = phase, 0, total
-
-    def on_record(self, record: Record) -> None:
-        self._done += 1
-        if not isinstance(record, TaskResult):
-            return
-        self._counts[record.verdict] += 1
-        if record.verdict == "invalid" and signature_of(record) not in self._signatures:
-            self._signatures.add(signature_of(record))
-            explain = RunDirectory(self._store / record.run).command("check", "--verbose")
-            self._console.print(f"A run failed. See: {explain}", style="red")
 
 
 def print_summary(
@@ -155,8 +75,9 @@ def _leading_groups(summary: Summary, groups: Sequence[FailureGroup]) -> list[Fa
 
 def _ending_lines(summary: Summary, *, verbose: bool) -> Iterator[str]:
     # Say why it ended only if that left work undone; with ENOUGH_FAILURES, the user asked to stop.
-    if verbose or summary.ending in (EndReason.BUDGET_SPENT, EndReason.INTERRUPTED):
+    if verbose or summary.ending is EndReason.BUDGET_SPENT or summary.ending.is_resumable:
         yield wording.describe_end_reason(summary)
+    yield from wording.stopped_lines(summary)
 
     left_out = wording.left_out_lines(summary)
     shown = left_out if verbose else left_out[:LEFT_OUT_MAX]

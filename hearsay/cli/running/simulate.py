@@ -11,9 +11,9 @@ from hearsay.campaign.coordinator import CannotRun
 from hearsay.campaign.spec import NO_CANARY, TASKS_MAX, Matrix, Spec, check_matrix, combinations
 from hearsay.campaign.workers.jobs import CampaignBudget
 from hearsay.cli.output.planted_bugs import describe_missed_bug
-from hearsay.cli.output.terminal import Terminal
 from hearsay.cli.running.campaign import CampaignOptions, execute_campaign
-from hearsay.cli.running.campaign_output import print_summary
+from hearsay.cli.running.campaign_console import CampaignConsole
+from hearsay.cli.signals import interrupted_once_until_exit
 from hearsay.options.limits import LIMITS, parse_seeds
 from hearsay.options.parsing import refuse_ineffective
 from hearsay.report.text import COLOURS
@@ -52,17 +52,18 @@ def run_seeds(
         ),
     )
 
-    console = Terminal()
+    console = CampaignConsole()
     if seeds.isdecimal() and (seed := int(seeds)) > 1:
         console.print(f"This runs only the seed {seed}; --seeds 0..{seed - 1} runs {seed:,} seeds.")
-    summary, directory = execute_campaign(options, spec, repr(spec), store, console)
-    for result in directory.read_findings().by_task.values():
-        if result.is_bad_input:
-            raise CannotRun(result).error
+    with interrupted_once_until_exit():
+        end = execute_campaign(options, spec, repr(spec), store, console)
+        if not end.has_violation:
+            for result in end.results.by_task.values():
+                if result.is_bad_input:
+                    raise CannotRun(result).error
 
-    print_summary(console, summary, store, verbose=options.verbose)
-    if matrix.bug is not None and not summary.counts["invalid"]:
-        console.print(
-            describe_missed_bug(matrix.bug, "any of these runs"), style=COLOURS["inconclusive"]
-        )
-    return ExitCode(summary.exit_code)
+        code = end.report(console, store, verbose=options.verbose)
+        if matrix.bug is not None and not end.has_violation:
+            missed = describe_missed_bug(matrix.bug, "any of these runs")
+            console.print(missed, style=COLOURS["inconclusive"])
+        return code

@@ -8,15 +8,14 @@ from pathlib import Path
 from typing import Any, assert_never
 
 import pytest
-from msgspec import structs
 from msgspec.structs import replace
 
 from hearsay.campaign.coordinator import (
     KNOWN_RUNS_KEPT_MAX,
     Coordinator,
-    delete_orphan_runs,
-    open_campaign,
 )
+from hearsay.campaign.ending.reserve import Reserve
+from hearsay.campaign.opening import open_campaign
 from hearsay.campaign.records import (
     TOLERATED,
     CampaignDirectory,
@@ -32,18 +31,14 @@ from hearsay.campaign.task import Task
 from hearsay.campaign.workers.jobs import (
     CampaignBudget,
     CanaryJob,
+    CheckJob,
     Job,
     RerunJob,
     RunJob,
     ShrinkJob,
 )
-from hearsay.cli.running.campaign import _write_results
-from hearsay.options.options import RunOptions
-from hearsay.store.store import RunStore
-from tests.checker.verdicts.verdicts import valid
-from tests.hearsay.campaign.findings import again, failing, findings, shrunk, task_result
-from tests.hearsay.store.searching import search_runs
-from tests.hearsay.store.test_index import stored
+from hearsay.cli.running.campaign_end import CampaignEnd, Exports
+from tests.hearsay.campaign.findings import again, failing, shrunk, task_result
 from tests.processes import ROOT
 
 STORE = ROOT / "docs" / "store" / "system.py"
@@ -71,7 +66,7 @@ def result_of(item: Job) -> Record:
     match item:
         case RunJob(task=task) if task.live:
             return failing(task.number, "kill")
-        case RunJob(task=task):
+        case RunJob(task=task) | CheckJob(task=task):
             return task_result(task.number)
         case RerunJob(task=task, attempt=attempt):
             return again(task.number, attempt, found="raft: two leaders" if attempt % 2 else "")
@@ -168,7 +163,7 @@ def test_a_campaign_that_fails_fast_shrinks_even_if_its_time_is_over(
 def test_a_campaign_goes_on_wherever_it_was_broken_off(file: Path, when: int) -> None:
     def interrupts(_: Job) -> None:
         if len(first.did) == when:
-            raise KeyboardInterrupt
+            coordinator.deadline.on_signal()
 
     first = PretendingWorkers(before=interrupts)
     directory, record = opened(file)
@@ -201,7 +196,10 @@ def test_a_campaign_is_resumed_only_on_request_and_with_the_same_file(file: Path
     assert other.text != record.text
 
 
-def test_a_campaign_that_somebody_conducts_is_left_to_them(file: Path) -> None:
+def test_a_campaign_that_somebody_conducts_is_left_to_them(
+    file: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr("hearsay.campaign.opening.LOCK_WAIT_S", 0)
     first, _ = opened(file)
     with first:
         second, _ = opened(file)
@@ -380,28 +378,6 @@ def test_time_spent_before_counts(file: Path) -> None:
     assert sorted(numbers(workers.did)) == [0, 8], "only the required run of each world"
 
 
-def test_runs_that_no_record_speaks_of_are_swept_away(tmp_path: Path) -> None:
-    spoken_of = stored(tmp_path, RunOptions(seed=3), valid())
-    orphan = stored(tmp_path, RunOptions(seed=3), None)
-    foreign = stored(tmp_path, RunOptions(seed=4), None)
-    known = findings(task_result(0, run=f"register/{spoken_of.path.name}"))
-    delete_orphan_runs(tmp_path, "nightly/1", known)
-    assert not orphan.path.exists()
-    assert {run.name for run in search_runs(tmp_path)} == {
-        f"register/{one.path.name}" for one in (spoken_of, foreign)
-    }
-    assert RunStore(tmp_path).find(foreign.path.name) == foreign
-
-
-def test_a_run_to_which_an_error_points_is_kept(tmp_path: Path) -> None:
-    failed = stored(tmp_path, RunOptions(seed=3), None)
-    error = structs.replace(task_result(0, "environment"), logs=f"register/{failed.path.name}")
-    delete_orphan_runs(tmp_path, "nightly/1", findings(error))
-    assert failed.path.exists()
-    delete_orphan_runs(tmp_path, "nightly/1", findings())
-    assert not failed.path.exists()
-
-
 @pytest.mark.parametrize(
     ("seeds", "ending", "runs"),
     [("{fresh = 9}", EndReason.COMPLETE, 1), ('"1..9"', EndReason.BUDGET_SPENT, 9)],
@@ -473,13 +449,17 @@ def test_a_resumed_campaign_repeats_an_interrupted_run_however_late_it_is(
 ) -> None:
     def interrupts(job: Job) -> None:
         if numbers([job]) == [9]:
-            raise KeyboardInterrupt
+            first.deadline.on_signal()
+            first.check_deadline()
 
     file.write_text(TEXT.replace("reruns = 2", "seconds = 100\ngroups = 0\nreruns = 0"))
     directory, record = opened(file)
     with directory:
         first = Coordinator(directory, record, PretendingWorkers(before=interrupts), Nobody())
-        _write_results(directory, file.parent / "runs", record, first, first.run())
+        end = CampaignEnd(directory, record, first)
+        end.run()
+        with Reserve(directory.path) as reserve:
+            end.write(reserve, Exports(junit=None, markdown=None), None)
 
     monkeypatch.setattr(Coordinator, "elapsed_s", 99.9)
     workers = PretendingWorkers()

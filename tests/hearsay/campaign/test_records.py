@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import errno
+import os
 from pathlib import Path
 
 import pytest
@@ -50,10 +51,33 @@ def test_a_broken_line_is_named(tmp_path: Path) -> None:
         directory.read_findings()
 
 
-def test_of_two_records_of_one_task_the_first_counts() -> None:
+def test_a_record_that_the_disk_takes_only_in_part_is_completed_later(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    write = os.write
+
+    def fill_up(fd: int, data: bytes) -> int:
+        if os.fstat(fd).st_size:
+            raise OSError(errno.ENOSPC, "No space left on device")
+        return write(fd, data[:10])
+
+    with CampaignDirectory(tmp_path) as directory:
+        with monkeypatch.context() as patch:
+            patch.setattr(os, "write", fill_up)
+            for record in ALL:
+                with pytest.raises(EnvironmentFailure, match="No space left"):
+                    directory.append(record)
+        directory.flush()
+        assert directory.read_findings() == findings(*ALL)
+
+
+def test_of_two_records_of_one_task_the_first_counts_unless_the_second_is_a_violation() -> None:
     made = findings(task_result(0))
-    assert not made.add(failing(0))
-    assert made.by_task[0].verdict == "valid"
+    assert not made.add(task_result(0, "environment"))
+    assert made.add(failing(0))
+    assert not made.add(failing(0, found="set: lost"))
+    assert not made.add(task_result(0))
+    assert made.by_task[0] == failing(0)
     assert made.add(again(0, 1))
     assert made.add(again(0, 2))
     assert not made.add(again(0, 2, found=""))

@@ -17,7 +17,8 @@ from hearsay.built_in_cluster.simulated.exploration.systematic_runs import pairs
 from hearsay.built_in_cluster.simulated.run import simulate
 from hearsay.campaign.code_changes.changed_lines import CLUSTER, ChangedLines, changed_lines
 from hearsay.campaign.code_changes.line_tracker import LineTracker, summarize_lines
-from hearsay.campaign.coordinator import Coordinator, open_campaign
+from hearsay.campaign.coordinator import Coordinator
+from hearsay.campaign.opening import open_campaign
 from hearsay.campaign.spec import read_spec
 from hearsay.campaign.summary.wording import overview_lines
 from hearsay.campaign.workers.jobs import RunJob

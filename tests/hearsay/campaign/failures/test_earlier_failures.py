@@ -11,7 +11,8 @@ import pytest
 from msgspec.structs import replace
 
 from hearsay.base.errors import BadInput
-from hearsay.campaign.coordinator import Coordinator, open_campaign
+from hearsay.base.files import write_atomically
+from hearsay.campaign.coordinator import Coordinator
 from hearsay.campaign.failures import earlier_failures
 from hearsay.campaign.failures.earlier_failures import (
     MISSES_MAX,
@@ -23,6 +24,7 @@ from hearsay.campaign.failures.earlier_failures import (
     update_failures,
     with_retries,
 )
+from hearsay.campaign.opening import open_campaign
 from hearsay.campaign.records import Record
 from hearsay.campaign.sampling.values import Choices
 from hearsay.campaign.spec import read_spec, sampled_task
@@ -146,20 +148,26 @@ def test_a_listed_run_moves_to_the_front_and_has_the_current_settings(tmp_path: 
 
 def test_a_failure_is_forgotten_only_after_several_misses_in_a_row(tmp_path: Path) -> None:
     file, failure = tmp_path / "failures.json", EarlierFailure.of(LOST, "night/1", task(0))
-    update_failures(file, [], [failure, other := replace(failure, signature="set: other")])
+    update_failures(
+        file, [], [failure, other := replace(failure, signature="set: other")], write_atomically
+    )
     misses = [Recurrence.DID_NOT_COME_BACK] * (MISSES_MAX - 1)
     for recurrence in (*misses, Recurrence.CAME_BACK, *misses, Recurrence.UNDECIDED, misses[0]):
         kept, _ = read_failures(file)
-        update_failures(file, [RetriedFailure(kept, recurrence)], [])
+        update_failures(file, [RetriedFailure(kept, recurrence)], [], write_atomically)
     assert read_failures(file) == (other,)
 
 
 def test_the_file_is_made_for_the_first_failure_and_emptied_after_the_last(tmp_path: Path) -> None:
-    update_failures(file := tmp_path / "failures.json", [], [])
+    update_failures(file := tmp_path / "failures.json", [], [], write_atomically)
     assert not file.exists()
 
-    update_failures(file, [], [failure := replace(failure_of(task(0)), misses=MISSES_MAX - 1)])
-    update_failures(file, [RetriedFailure(failure, Recurrence.DID_NOT_COME_BACK)], [])
+    update_failures(
+        file, [], [failure := replace(failure_of(task(0)), misses=MISSES_MAX - 1)], write_atomically
+    )
+    update_failures(
+        file, [RetriedFailure(failure, Recurrence.DID_NOT_COME_BACK)], [], write_atomically
+    )
     assert read_failures(file) == ()
 
 

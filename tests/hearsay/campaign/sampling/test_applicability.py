@@ -10,7 +10,8 @@ import pytest
 from msgspec.structs import replace
 
 from hearsay.base.exit_codes import ExitCode
-from hearsay.campaign.coordinator import Coordinator, open_campaign
+from hearsay.campaign.coordinator import Coordinator
+from hearsay.campaign.opening import open_campaign
 from hearsay.campaign.records import NO_EFFECT, Record
 from hearsay.campaign.spec import default_spec
 from hearsay.campaign.summary.summary import Summary, summarize

@@ -17,7 +17,8 @@ from msgspec.structs import replace
 from hearsay.base.errors import BadInput
 from hearsay.base.units import SECOND, Nanos
 from hearsay.built_in_cluster.adapter.tuning import LIVE_VALUES
-from hearsay.campaign.coordinator import CannotRun, Coordinator, open_campaign
+from hearsay.campaign.coordinator import CannotRun, Coordinator
+from hearsay.campaign.opening import open_campaign
 from hearsay.campaign.records import TOLERATED, CampaignResults, Record, ShrinkJobResult, TaskResult
 from hearsay.campaign.sampling.choices import choices_for
 from hearsay.campaign.sampling.sampling import sample

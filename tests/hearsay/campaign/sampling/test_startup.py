@@ -8,7 +8,8 @@ from pathlib import Path
 
 import pytest
 
-from hearsay.campaign.coordinator import CannotRun, Coordinator, open_campaign
+from hearsay.campaign.coordinator import CannotRun, Coordinator
+from hearsay.campaign.opening import open_campaign
 from hearsay.campaign.records import Record
 from hearsay.campaign.spec import default_spec
 from hearsay.campaign.summary.coverage import coverage_of

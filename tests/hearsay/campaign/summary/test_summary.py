@@ -188,7 +188,7 @@ def test_only_what_came_to_its_end_is_finished(tmp_path: Path) -> None:
         made = summary(task_result(0), ending=ending)
         (tmp_path / "summary.json").write_bytes(msgspec.json.encode(made))
         assert read_summary(tmp_path) == made
-        assert is_finished(tmp_path) == (ending is not EndReason.INTERRUPTED)
+        assert is_finished(tmp_path) == (ending.value not in ("interrupted", "error"))
     (tmp_path / "summary.json").write_text("{")
     assert not is_finished(tmp_path)
 

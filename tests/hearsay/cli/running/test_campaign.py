@@ -2,23 +2,16 @@
 
 from __future__ import annotations
 
-import io
 import json
-import re
 import signal
 import subprocess
 from collections.abc import Callable
 from pathlib import Path
-from unittest.mock import Mock
 from xml.etree import ElementTree as ET
 
 import pytest
-from rich.console import Console
 
-from hearsay.campaign.records import CampaignResults, TaskResult
-from hearsay.cli.output.terminal import Terminal
 from hearsay.cli.running.campaign import CampaignOptions
-from hearsay.cli.running.campaign_output import CampaignProgress
 from hearsay.store.index import RunFilter
 from tests.commands import command, hearsay, hearsay_here
 from tests.hearsay.campaign.findings import written
@@ -87,7 +80,7 @@ def started(*arguments: str | Path) -> subprocess.Popen[str]:
 def check_complete(tmp_path: Path) -> None:
     """Check that the campaign "small" has counted each of its six runs exactly once.
 
-    Also check that its ``records.jsonl`` names exactly the runs that were kept in the run store.
+    Also check that its ``records.jsonl`` names only runs that are in the run store.
     """
     summary = result(tmp_path)
     counts = summary["counts"]
@@ -101,7 +94,7 @@ def check_complete(tmp_path: Path) -> None:
     assert sorted(tasks) == list(range(6))
     spoken_of = {line["run"] for line in lines if line.get("run")}
     kept = search_runs(tmp_path / "runs", RunFilter(text="small/"))
-    assert {run.name for run in kept} == spoken_of
+    assert {run.name for run in kept} >= spoken_of
 
 
 @pytest.mark.full
@@ -274,49 +267,3 @@ def test_options_add_to_a_file_and_a_failure_is_reported_once(tmp_path: Path) ->
     for tested in ("2 valid", "partition:", "linearizable (2 runs)", "log matching"):
         assert tested in valid.stdout
     assert "vacuity" not in valid.stdout
-
-
-@pytest.mark.parametrize(("limit", "stage"), [(600, "running"), (None, "running, 1 of 9 done")])
-def test_progress_is_a_line_a_minute_even_if_no_run_ends(
-    limit: int | None, stage: str, capsys: pytest.CaptureFixture[str]
-) -> None:
-    coordinator = Mock(elapsed_s=0, tasks=(), results=CampaignResults())
-    coordinator.spec.budget.seconds = limit
-    screen = CampaignProgress(Terminal(), Path())
-    screen.attach(coordinator, None)
-    screen.on_phase("running", 9)
-    screen.on_record(Mock(TaskResult, verdict="valid", has_failed=False))
-    for coordinator.elapsed_s in (1, 59, 61, 62, 119, 120):
-        screen.on_tick()
-    lines = [f"{time} {stage}: 1 valid" for time in ("0:01:01", "0:02:00")]
-    assert capsys.readouterr().out.splitlines()[1:] == lines
-
-
-def test_the_console_says_once_why_a_campaign_goes_on_after_its_time(
-    capsys: pytest.CaptureFixture[str],
-) -> None:
-    coordinator = Mock(elapsed_s=0, tasks=(), results=CampaignResults())
-    coordinator.spec.budget.seconds = 10
-    screen = CampaignProgress(Terminal(), Path())
-    screen.attach(coordinator, None)
-    ticks = ((9, "shrink"), (11, ""), (12, "run"), (13, "run"), (14, "shrink"), (15, "shrink"))
-    for coordinator.elapsed_s, work in ticks:
-        coordinator.has_runs_under_way = work == "run"
-        coordinator.is_examining_failure = work == "shrink"
-        screen.on_tick()
-    _, runs, shrinking = " ".join(capsys.readouterr().out.split()).split("The time is up")
-    assert "already failing" in runs
-    assert "being shrunk" in shrinking
-
-
-def test_a_terminal_gets_one_line_with_a_bar_that_fills_with_time() -> None:
-    coordinator = Mock(elapsed_s=90, tasks=(), results=CampaignResults())
-    coordinator.spec.budget.seconds = 180
-    console = Console(file=(shown := io.StringIO()), force_terminal=True, no_color=True, width=40)
-    screen = CampaignProgress(console, Path())
-    screen.attach(coordinator, None)
-    with screen.line:
-        screen.on_phase("a phase with a name that is too long", 1)
-        screen.on_tick()
-    assert "0:01:30 a phase with a…" in shown.getvalue()
-    assert max(map(len, re.findall("━+", shown.getvalue()))) == 8, "half of the bar"

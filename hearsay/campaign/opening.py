@@ -1,0 +1,120 @@
+"""Create the directory of a new campaign, or find that of one which can be resumed."""
+
+from __future__ import annotations
+
+import time
+from collections.abc import Callable
+from operator import attrgetter
+from pathlib import Path
+from typing import Final
+
+import msgspec
+
+from hearsay.base.errors import BadInput, EnvironmentFailure
+from hearsay.base.files import short_path
+from hearsay.base.wall_clock import deadline_after, fresh_seed, utc_now
+from hearsay.campaign.code_changes.changed_lines import ChangedLines
+from hearsay.campaign.code_changes.code_under_test import code_under_test
+from hearsay.campaign.failures.earlier_failures import EarlierFailure
+from hearsay.campaign.records import (
+    CampaignDirectory,
+    CampaignLocked,
+    CampaignRecord,
+    read_campaign,
+)
+from hearsay.campaign.spec import Spec, choices_of, known_failures_of, raw_run_options
+from hearsay.campaign.summary.summary import is_finished
+from hearsay.store.provenance import git_commit
+from hearsay.store.store import CAMPAIGNS, RunStore, make_unique_dir
+
+LOCK_WAIT_S: Final = 2.0
+"""The workers of a killed campaign hold its lock until they have died, too; a guess."""
+_LOCK_POLL_S: Final = 0.05
+_RESUME_KEY: Final = attrgetter("text", "commit", "known", "subject", "changes")
+
+
+def open_campaign(
+    store: Path,
+    file: Path | None,
+    spec: Spec,
+    text: str,
+    *,
+    resume: bool = False,
+    seed: int | None = None,
+    changes: ChangedLines | None = None,
+    earlier: tuple[EarlierFailure, ...] = (),
+    on_note: Callable[[str], None] = lambda _: None,
+) -> tuple[CampaignDirectory, CampaignRecord]:
+    """Create a campaign; or, if ``resume``, open an unfinished one with the same files and commit.
+
+    Only the user knows whether the system is unchanged: git does not see a server that was rebuilt.
+    Fresh seeds count up from ``seed``, if it is given.  ``on_note`` gets the reason why nothing is
+    resumed.
+
+    Raises:
+        BadInput: The file of known failures, or an option of random runs, is wrong.
+        EnvironmentFailure: The store cannot be written.
+    """
+    folder = store / CAMPAIGNS / spec.name
+    now = utc_now()
+    record = CampaignRecord(
+        file=str(file or ""),
+        text=text,
+        spec=spec,
+        first_fresh=fresh_seed() if seed is None else seed,
+        started=now.strftime("%Y-%m-%dT%H:%M:%SZ"),
+        commit=git_commit(),
+        choices=choices_of(spec),
+        known=known_failures_of(spec),
+        subject=code_under_test(file, raw_run_options(spec)),
+        changes=changes,
+        earlier=earlier,
+    )
+    try:
+        RunStore(store).make_folder(folder)
+        if resume and (found := _find_resumable(folder, record, on_note)) is not None:
+            return found
+        directory = CampaignDirectory(make_unique_dir(folder, now.strftime("%Y%m%dT%H%M%SZ")))
+    except OSError as error:
+        raise EnvironmentFailure(f"cannot write {folder}: {error.strerror}") from error
+    directory.write(directory.record, msgspec.json.format(msgspec.json.encode(record)) + b"\n")
+    return directory, record
+
+
+def _find_resumable(
+    folder: Path, wanted: CampaignRecord, on_note: Callable[[str], None]
+) -> tuple[CampaignDirectory, CampaignRecord] | None:
+    """Find the latest campaign in ``folder`` that can be resumed, or return ``None``.
+
+    It must be unfinished, have the same files and code as ``wanted``, and not be in use by another
+    process.
+    """
+    campaigns = sorted((file.parent for file in folder.glob("*/campaign.json")), reverse=True)
+    problems = []
+    for path in campaigns:
+        if is_finished(path):
+            continue
+        try:
+            record = read_campaign(path)
+            if _RESUME_KEY(record) == _RESUME_KEY(wanted):
+                return _lock_when_free(path), record
+            problems.append(f"{short_path(path)} had other files, options or code")
+        except (BadInput, CampaignLocked) as error:
+            problems.append(str(error))
+
+    if problems:
+        on_note(f"A new campaign begins, because the unfinished one cannot go on: {problems[0]}.")
+    else:
+        on_note("There is nothing to resume, so a new campaign begins.")
+    return None
+
+
+def _lock_when_free(path: Path) -> CampaignDirectory:
+    is_late = deadline_after(LOCK_WAIT_S)
+    while True:
+        try:
+            return CampaignDirectory(path)
+        except CampaignLocked:
+            if is_late():
+                raise
+        time.sleep(_LOCK_POLL_S)  # noqa: TID251  flock cannot wait with a time limit.
