@@ -51,6 +51,8 @@ class HostAudit:
         """The times at which the node has gone idle although a tick was due."""
         self._last_request_id = 0
         self._open_calls: Counter[str] = Counter()
+        self._call_addresses: dict[int, str] = {}
+        """The address of each call under way, by the ID of its request."""
         self._last_call_end_ns = 0
         self._calls_ended_then: Counter[str] = Counter()
         """The calls that ended at the true time ``_last_call_end_ns``, by target."""
@@ -174,7 +176,11 @@ class HostAudit:
                 Audit.CALLS, f"sent {_name(request)} to {address}, but that node is at {expected}"
             )
         self._open_calls[request.target] += 1
-        if self._open_calls[request.target] > self._auditor.limits.calls_in_flight_max:
+        # The limit is for each address.  If n9 is removed, and added again at another address, the
+        # calls to its old one may still be under way.
+        self._call_addresses[request.request] = address
+        calls = [*self._call_addresses.values()].count(address)
+        if calls > self._auditor.limits.calls_in_flight_max:
             raise Broken(Audit.CALLS, f"has too many calls to {request.target} under way")
         needed_ns = max(self._config.request_timeout_ns, self._config.election_timeout_min_ns)
         if isinstance(request.body, PullEntries | PullSnapshot):
@@ -184,6 +190,7 @@ class HostAudit:
 
     def on_call_end(self, request: Message) -> None:
         self._open_calls[request.target] -= 1
+        self._call_addresses.pop(request.request, None)
         if self._last_call_end_ns != self._auditor.scheduler.now:
             self._last_call_end_ns = self._auditor.scheduler.now
             self._calls_ended_then.clear()
