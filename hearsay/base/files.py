@@ -86,24 +86,14 @@ def write_atomically(path: Path, data: bytes) -> None:
         temporary.unlink(missing_ok=True)
 
 
-def read_json[Value](path: Path, value_type: type[Value], version_max: int | None = None) -> Value:
-    """Decode a JSON file as the type ``value_type``.
-
-    Raises ``BadInput`` if the file is missing or malformed, or if its ``schema_version`` is above
-    ``version_max``.
-    """
+def read_json[Value](path: Path, value_type: type[Value]) -> Value:
+    """Decode another program's JSON file; raise ``BadInput`` if it is missing or malformed."""
     try:
-        value = msgspec.json.decode(read_input(path), type=value_type)
+        return msgspec.json.decode(read_input(path), type=value_type)
     except OSError as error:
         raise BadInput(f"{path}: {error.strerror}") from error
     except (msgspec.DecodeError, UnicodeDecodeError, RecursionError) as error:
         raise BadInput(f"{path}: {error}") from error
-    if version_max is not None and (version := getattr(value, "schema_version", 0)) > version_max:
-        raise BadInput(
-            f"{path}: a newer version of hearsay wrote this file (schema_version {version});"
-            " update hearsay to read it"
-        )
-    return value
 
 
 @contextmanager

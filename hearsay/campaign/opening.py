@@ -8,10 +8,13 @@ from operator import attrgetter
 from pathlib import Path
 from typing import Final
 
-import msgspec
-
 from hearsay.base.errors import BadInput, EnvironmentFailure
 from hearsay.base.files import short_path
+from hearsay.base.stored_data import formats
+from hearsay.base.stored_data.documents import (
+    indented,
+    require_known_version,
+)
 from hearsay.base.wall_clock import deadline_after, fresh_seed, utc_now
 from hearsay.campaign.code_changes.changed_lines import ChangedLines
 from hearsay.campaign.code_changes.code_under_test import code_under_test
@@ -77,7 +80,7 @@ def open_campaign(
         directory = CampaignDirectory(make_unique_dir(folder, now.strftime("%Y%m%dT%H%M%SZ")))
     except OSError as error:
         raise EnvironmentFailure(f"cannot write {folder}: {error.strerror}") from error
-    directory.write(directory.record, msgspec.json.format(msgspec.json.encode(record)) + b"\n")
+    directory.write(directory.record, indented(formats.CAMPAIGN, record))
     return directory, record
 
 
@@ -95,6 +98,7 @@ def _find_resumable(
         if is_finished(path):
             continue
         try:
+            require_known_version(path / "summary.json", formats.SUMMARY)
             record = read_campaign(path)
             if _RESUME_KEY(record) == _RESUME_KEY(wanted):
                 return _lock_when_free(path), record

@@ -27,7 +27,12 @@ from msgspec import Struct
 
 from hearsay.base.errors import BadInput, EnvironmentFailure
 from hearsay.base.exit_codes import ExitCode
-from hearsay.base.files import read_input, read_json, wrap_os_errors, write_atomically
+from hearsay.base.files import read_input, wrap_os_errors, write_atomically
+from hearsay.base.stored_data import formats
+from hearsay.base.stored_data.documents import (
+    read_document,
+)
+from hearsay.base.stored_data.format import UnknownVersion
 from hearsay.campaign.code_changes.changed_lines import ChangedLines
 from hearsay.campaign.code_changes.code_under_test import CodeUnderTest
 from hearsay.campaign.failures.earlier_failures import EarlierFailure
@@ -40,8 +45,6 @@ from hearsay.checker.verdicts.causes import RULES, Cause
 from hearsay.checker.verdicts.severity import Severity
 from hearsay.store.run_warnings import RunWarning, WarningKind
 from hearsay.system_under_test.programs.processes.line_coverage import Line
-
-SCHEMA_VERSION: Final = 2
 
 NO_EFFECT: Final = "no-effect"
 """The verdict of a run that passed every check, but in which no fault took effect.
@@ -243,7 +246,6 @@ class CampaignRecord(Struct, frozen=True, kw_only=True):
     campaign file, ``file`` is empty.  ``commit`` is Hearsay's own.
     """
 
-    schema_version: int = SCHEMA_VERSION
     file: str
     text: str
     spec: Spec
@@ -400,7 +402,7 @@ class CampaignDirectory:
         """Read all records.  If a crash left the last line incomplete, remove it from the file.
 
         Raises:
-            BadInput: Another line is malformed, or the file is a link.
+            BadInput: Another line is malformed or of an unknown version, or the file is a link.
         """
         if self.records.is_symlink():
             raise BadInput(
@@ -413,15 +415,20 @@ class CampaignDirectory:
             return results
 
         complete_bytes = data.rfind(b"\n") + 1
-        if complete_bytes < len(data):
-            os.truncate(self.records, complete_bytes)
-
-        decoder = msgspec.json.Decoder(Record)
         for number, line in enumerate(data[:complete_bytes].splitlines(), start=1):
             try:
-                results.add(decoder.decode(line))
-            except (msgspec.DecodeError, UnicodeDecodeError, RecursionError) as error:
+                results.add(formats.CAMPAIGN_RESULT.decode(line, Record))
+            except (
+                UnknownVersion,
+                msgspec.DecodeError,
+                UnicodeDecodeError,
+                RecursionError,
+            ) as error:
                 raise BadInput(f"{self.records}:{number}: {error}") from error
+
+        # Only now, so that a file which is refused stays as it is.
+        if complete_bytes < len(data):
+            os.truncate(self.records, complete_bytes)
         return results
 
     def append(self, record: Record) -> None:
@@ -430,7 +437,7 @@ class CampaignDirectory:
         Raises:
             EnvironmentFailure: That has failed.  The next ``append`` or ``flush`` tries it again.
         """
-        self._unwritten += msgspec.json.encode(record) + b"\n"
+        self._unwritten += formats.CAMPAIGN_RESULT.encode(record) + b"\n"
         self.flush()
 
     def flush(self) -> None:
@@ -458,7 +465,7 @@ class CampaignLocked(EnvironmentFailure):
 
 def read_campaign(path: Path) -> CampaignRecord:
     """Read ``campaign.json``; raise ``BadInput`` if it is missing, malformed or too new."""
-    return read_json(path / "campaign.json", CampaignRecord, SCHEMA_VERSION)
+    return read_document(path / "campaign.json", formats.CAMPAIGN, CampaignRecord)
 
 
 def pending_tasks(tasks: Iterable[Task], results: CampaignResults) -> list[Task]:

@@ -35,6 +35,7 @@ TOML_SCHEDULE: Final = Format()
 CAMPAIGN: Final = Format(first_version=2, migrations=(migrations.campaign_3,))
 CAMPAIGN_RESULT: Final = Format(migrations=(migrations.campaign_result_2,))
 """Each line of ``records.jsonl`` is a document, since a later Hearsay may resume the campaign."""
+RUN_NOTE: Final = Format()
 SUMMARY: Final = Format(first_version=3, migrations=(migrations.summary_4,))
 KEPT_FAILURES: Final = Format(migrations=(migrations.kept_failures_2,))
 

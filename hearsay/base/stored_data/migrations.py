@@ -20,7 +20,6 @@ _SIGNATURES: Final = {
     "liveness: never recovers: changes": "liveness: never recovers: writes",
     "stalls: stall: changes": "stalls: stall: writes",
 }
-_RESULT_TYPES: Final = {"Ran": "task", "RanAgain": "rerun", "Shrunk": "shrink", "Canary": "canary"}
 _HANG_TIME: Final = re.compile(r" (--hang-time |hang[-_]time=)\d\S*")
 """This option in a command, or in the scope of a kept failure."""
 
@@ -133,7 +132,6 @@ def campaign_3(old: _Fields) -> _Fields:
 
 def campaign_result_2(old: _Fields) -> _Fields:
     result: _Fields = _with_new_names(old)
-    result["type"] = _RESULT_TYPES.get(result["type"], result["type"])
     if isinstance(general_by_signature := result.get("signatures"), dict):
         general = (general_by_signature[signature] for signature in result["found"])
         result["proposed"] = list(dict.fromkeys(general))
@@ -203,11 +201,13 @@ def _without(fields: _Fields, *names: str) -> _Fields:
 
 
 def _with_new_names(data: Any) -> Any:
-    """Return a deep copy of ``data`` with the new names of two signatures and of one setting.
+    """Return a deep copy of ``data`` with the new names of two signatures, a setting and a key.
 
     They stand in many places: the setting also in commands, and in a campaign's sampled values.
     """
     match data:
+        case {"f": "append", "key": "spoilt"}:
+            return data | {"key": "abort"}  # A scripted call that makes its transaction fail.
         case dict():
             return {_with_new_names(key): _with_new_names(value) for key, value in data.items()}
         case list():

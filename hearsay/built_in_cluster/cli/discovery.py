@@ -14,6 +14,7 @@ from hearsay.system_under_test.gossip_raft.runtime.configuration import (
 )
 from hearsay.system_under_test.gossip_raft.runtime.errors import (
     ConfigurationError,
+    UnknownLogVersion,
 )
 from hearsay.system_under_test.programs.processes.errors import LiveError
 
@@ -35,10 +36,10 @@ def find_configuration(configuration: Path | None, data: Path) -> Configuration:
 
 @contextmanager
 def as_command_errors() -> Iterator[None]:
-    """Convert ``ConfigurationError`` to ``BadInput``, ``LiveError`` to ``EnvironmentFailure``."""
+    """Convert errors in the user's files to ``BadInput``, and others to ``EnvironmentFailure``."""
     try:
         yield
-    except ConfigurationError as error:
+    except (ConfigurationError, UnknownLogVersion) as error:
         raise BadInput(str(error)) from error
     except LiveError as error:
         raise EnvironmentFailure(str(error)) from error

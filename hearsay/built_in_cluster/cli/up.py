@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import signal
-from collections.abc import Sequence
+from collections.abc import Iterable, Sequence
 from contextlib import ExitStack, closing
 from dataclasses import replace
 from pathlib import Path
@@ -29,7 +29,8 @@ from hearsay.system_under_test.gossip_raft.runtime.configuration import (
     Configuration,
     load_configuration,
 )
-from hearsay.system_under_test.gossip_raft.runtime.disk.storage import IDENTITY
+from hearsay.system_under_test.gossip_raft.runtime.disk.storage import IDENTITY, WAL
+from hearsay.system_under_test.gossip_raft.runtime.disk.write_ahead_log import require_known_version
 from hearsay.system_under_test.gossip_raft.runtime.errors import ConfigurationError
 from hearsay.system_under_test.gossip_raft.runtime.planted_bugs import BUGS
 from hearsay.system_under_test.programs.processes.child import UnexpectedExit
@@ -57,6 +58,7 @@ def up(
     if bug is not None and bug not in BUGS:
         raise BadOption("--bug", unknown_bug_message(bug, BUGS))
     with wrap_os_errors(data), as_command_errors(), ExitStack() as reserved:
+        _require_known_versions(data.glob(f"*/{WAL}"))
         data.mkdir(parents=True, exist_ok=True)
         if configuration is not None:
             given = load_configuration(configuration)
@@ -89,6 +91,7 @@ def run_node(name: str, configuration: Path | None, data: Path, *, rebuild: bool
         if node not in config.initial_members:
             raise BadInput(f'{config.file}: "members" lacks {node}; add it there, or name a member')
 
+        _require_known_versions(data.glob(f"{node}/{WAL}"))
         if not rebuild and not _has_data(data, node):
             if _started_marker(data, node).exists():
                 raise BadInput(
@@ -135,6 +138,12 @@ def _run_all(config: Configuration, data: Path, bug: str | None, *, rebuild: boo
     if not any(_has_data(data, node) for node in nodes):
         Terminal().print("The cluster is new and empty.")
     return asyncio.run(_serve(config, data, nodes, bug, rebuild=rebuild, with_gateway=has_gateway))
+
+
+def _require_known_versions(logs: Iterable[Path]) -> None:
+    """Refuse the logs of a newer Hearsay before any node starts, and changes its files."""
+    for log in logs:
+        require_known_version(log.read_bytes(), log)
 
 
 def _has_data(data: Path, node: NodeId) -> bool:

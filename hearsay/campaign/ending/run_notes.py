@@ -15,11 +15,14 @@ from contextlib import suppress
 from pathlib import Path
 from typing import Final
 
-import msgspec
 from msgspec import Struct
 
 from hearsay.base.errors import BadInput
-from hearsay.base.files import read_json, write_atomically
+from hearsay.base.files import write_atomically
+from hearsay.base.stored_data import formats
+from hearsay.base.stored_data.documents import (
+    read_document,
+)
 
 CHECKING: Final = "checking"
 """The ``RunNote.stage`` of a run whose nodes have stopped."""
@@ -79,7 +82,7 @@ class RunNotes:
 
     def write(self, note: RunNote) -> None:
         with suppress(OSError):
-            write_atomically(self._file_of(note.run), msgspec.json.encode(note))
+            write_atomically(self._file_of(note.run), formats.RUN_NOTE.encode(note))
 
     def remove(self, run: str) -> None:
         with suppress(OSError):
@@ -89,7 +92,7 @@ class RunNotes:
         notes = []
         for file in sorted(self._folder.glob("*.json")):
             with suppress(BadInput):  # Its worker may just have removed it.
-                notes.append(read_json(file, RunNote))
+                notes.append(read_document(file, formats.RUN_NOTE, RunNote))
         return notes
 
     def _file_of(self, run: str) -> Path:

@@ -12,12 +12,15 @@ from enum import Enum
 from pathlib import Path
 from typing import Final
 
-import msgspec
 from msgspec import Struct
 from msgspec.structs import replace
 
 from hearsay.base.errors import BadInput
-from hearsay.base.files import read_json
+from hearsay.base.stored_data import formats
+from hearsay.base.stored_data.documents import (
+    indented,
+    read_document,
+)
 from hearsay.campaign.sampling.values import CONCURRENCY, FAULTS, KEYS, NO_FAULTS, TIME, Choices
 from hearsay.campaign.spec import check_task, sampled_task
 from hearsay.campaign.task import Task
@@ -68,6 +71,12 @@ class EarlierFailure(Struct, frozen=True, kw_only=True):
         return self.signature, self.scope, *map("=".join, sorted(self.settings.items()))
 
 
+class KeptFailures(Struct, frozen=True):
+    """The contents of ``NAME.failures.json``."""
+
+    failures: tuple[EarlierFailure, ...]
+
+
 class Recurrence(Enum):
     """What a campaign has learned about an earlier failure."""
 
@@ -88,8 +97,10 @@ def failures_file(store: Path, campaign_name: str) -> Path:
 
 def read_failures(file: Path) -> tuple[EarlierFailure, ...]:
     """Return the failures in ``file``, if it exists; raise ``BadInput`` if it cannot be read."""
+    if not file.exists():
+        return ()
     try:
-        return read_json(file, tuple[EarlierFailure, ...]) if file.exists() else ()
+        return read_document(file, formats.KEPT_FAILURES, KeptFailures).failures
     except BadInput as error:
         raise BadInput(
             f"{error}; this file keeps the failures of earlier campaigns, and is left as it is."
@@ -120,7 +131,7 @@ def update_failures(
 
     kept = [failure for failure in failures.values() if failure.misses < MISSES_MAX]
     if kept or file.exists():
-        write(file, msgspec.json.format(msgspec.json.encode(kept)) + b"\n")
+        write(file, indented(formats.KEPT_FAILURES, KeptFailures(tuple(kept))))
 
 
 def with_retries(

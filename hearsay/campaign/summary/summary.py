@@ -12,8 +12,12 @@ from msgspec import Struct
 
 from hearsay.base.errors import BadInput
 from hearsay.base.exit_codes import ExitCode, worst
-from hearsay.base.files import confined, read_json
+from hearsay.base.files import confined
 from hearsay.base.installation import DISTRIBUTION
+from hearsay.base.stored_data import formats
+from hearsay.base.stored_data.documents import (
+    read_document,
+)
 from hearsay.campaign.code_changes.line_tracker import LinesSummary, summarize_lines
 from hearsay.campaign.ending.stopped_runs import StoppedRun
 from hearsay.campaign.failures.earlier_failures import Recurrence, RetriedFailure
@@ -43,7 +47,6 @@ from hearsay.nemesis.kinds.kinds import without_variant
 from hearsay.store.run_warnings import WarningKind
 from hearsay.store.store import CAMPAIGNS
 
-SCHEMA_VERSION: Final = 3
 MEMBERS_MAX: Final = 20
 """At most this many failures of a group are listed; ``records.jsonl`` has all of them."""
 
@@ -160,7 +163,6 @@ class Summary(Struct, frozen=True, kw_only=True):
         warnings: The warnings of the live runs, the most frequent kind first.
     """
 
-    schema_version: int = SCHEMA_VERSION
     campaign: str
     file: str
     commit: str | None
@@ -370,7 +372,7 @@ def unfinished_tasks(path: Path) -> set[int]:
 
 def read_summary(path: Path) -> Summary:
     """Read the summary in the directory ``path``; raise ``BadInput`` if there is no valid one."""
-    return read_json(confined(path / "summary.json"), Summary)
+    return read_document(confined(path / "summary.json"), formats.SUMMARY, Summary)
 
 
 def _verdict_counts(results: Iterable[TaskResult]) -> dict[str, int]:

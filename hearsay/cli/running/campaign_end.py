@@ -11,11 +11,13 @@ from functools import partial
 from pathlib import Path
 from typing import Final
 
-import msgspec
-
 from hearsay.base.errors import EnvironmentFailure
 from hearsay.base.exit_codes import ExitCode, worst
 from hearsay.base.files import wrap_os_errors
+from hearsay.base.stored_data import formats
+from hearsay.base.stored_data.documents import (
+    indented,
+)
 from hearsay.base.wall_clock import utc_now
 from hearsay.campaign.coordinator import CannotRun, Coordinator
 from hearsay.campaign.ending.reserve import Reserve
@@ -124,7 +126,7 @@ class CampaignEnd:
         self.attempt(lambda: exports.write_junit(self._exported_junit(summary)))
 
         # This file comes last, because it tells a later start whether the campaign has finished.
-        encoded = msgspec.json.format(msgspec.json.encode(summary), indent=2) + b"\n"
+        encoded = indented(formats.SUMMARY, summary)
         self.attempt(partial(reserve.write, directory.summary, encoded))
 
     def report(self, console: CampaignConsole, store: Path, *, verbose: bool) -> ExitCode:

@@ -107,8 +107,12 @@ class _Site:
         """Make a campaign's page from its ``summary.json``; the stored page may be a stranger's."""
         name = "{name}/{started}".format_map(request.path_params)
         file = resolve_allowed_file(self._root, f"{CAMPAIGNS}/{name}/summary.json")
-        if file is None or (summary := _summary(file.parent)) is None:
-            raise HTTPException(404, f"The campaign {name} has no summary that can be read.")
+        if file is None:
+            raise HTTPException(404, f"The campaign {name} has no summary.")
+        try:
+            summary = read_summary(file.parent)
+        except BadInput as error:
+            raise HTTPException(404, f"The summary of {name} cannot be read: {error}") from error
         return _standalone_page(render_campaign_page(summary))
 
     def campaigns(self, _: Request) -> Response:

@@ -37,6 +37,10 @@ class CorruptLog(StorageError):
         super().__init__(f"{file}: offset {offset}: {problem}")
 
 
+class UnknownLogVersion(StorageError):
+    """Another Hearsay wrote the log.  That is no damage, so ``--rebuild`` must not replace it."""
+
+
 class PortInUse(LiveError):
     """The address to listen on is taken, or does not belong to this machine."""
 

@@ -43,7 +43,7 @@ from hearsay.system_under_test.gossip_raft.core.types import (
 from hearsay.system_under_test.gossip_raft.runtime.errors import (
     CodecError,
     CorruptLog,
-    StorageError,
+    UnknownLogVersion,
 )
 from hearsay.system_under_test.gossip_raft.runtime.wire.codec_data import (
     decode_entry,
@@ -91,15 +91,25 @@ def recover(data: bytes, file: Path) -> RecoveredLog:
     Raises:
         CorruptLog: A damaged record precedes a valid one, or a valid record cannot belong to
             this log. The message names ``file`` and the record's offset.
-        StorageError: The log has an unknown version.  That is no damage, so a node must not
-            replace it with its peers' data.
+        UnknownLogVersion: See ``require_known_version``.
     """
+    require_known_version(data, file)
     try:
         return durable_log.recover(_read_records(data), len(data))
     except DamagedLog as damaged:
         raise CorruptLog(file, damaged.offset, damaged.problem) from damaged
+
+
+def require_known_version(data: bytes, file: Path) -> None:
+    """Raise ``UnknownLogVersion`` if the log that begins with ``data`` is of such a version."""
+    try:
+        first = wire.Record.FromString(payload_at(data, 0) or b"")
+        if first.HasField("owner"):
+            formats.WRITE_AHEAD_LOG.known_version(first.owner.version)
+    except DecodeError:
+        return  # ``recover`` reports the damage.
     except UnknownVersion as error:
-        raise StorageError(f"{file}: {error}") from error
+        raise UnknownLogVersion(f"{file}: {error}") from error
 
 
 def _read_records(data: bytes) -> Iterator[tuple[int, Record | None]]:
@@ -214,7 +224,6 @@ def _decode(record: wire.Record) -> Record:
         case "sealed":
             return Sealed()
         case "owner":
-            formats.WRITE_AHEAD_LOG.known_version(record.owner.version)
             return Owner(record.owner.cluster, NodeId(record.owner.node))
         case "persist":
             return _decode_persist(record.persist)

@@ -11,7 +11,10 @@ from msgspec import structs
 
 from hearsay.base.errors import BadInput
 from hearsay.base.exit_codes import ExitCode
-from hearsay.base.files import read_json
+from hearsay.base.stored_data import formats
+from hearsay.base.stored_data.documents import (
+    read_document,
+)
 from hearsay.built_in_cluster.simulated.exploration.swarm import sample_plan
 from hearsay.built_in_cluster.simulated.run import simulate
 from hearsay.cli.running.continuations import run_continuations
@@ -93,7 +96,10 @@ def test_a_bisection_finds_the_fault_that_a_bug_needs(tmp_path: Path) -> None:
     assert 'id="continuations"' not in run.report.read_text()
     done = hearsay_here("bisect", "--jobs", "2", "--store", tmp_path)
     assert done.returncode == ExitCode.INVALID, done
-    begin_ns, end_ns = read_json(run.bisection, Bisection).interval_ns() or (0, 0)
+    begin_ns, end_ns = read_document(run.bisection, formats.BISECTION, Bisection).interval_ns() or (
+        0,
+        0,
+    )
     assert begin_ns <= simulated.history().faults[0].began <= end_ns
     assert "fault 0 begins: damage:wipe" in run.report.read_text().partition('id="interval"')[2]
     assert list(RunStore(tmp_path).runs()) == [run]
