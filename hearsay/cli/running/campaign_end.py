@@ -134,7 +134,8 @@ class CampaignEnd:
         if self._summary is None:
             for line in self._violations():
                 console.print(line, style="bold red")
-        else:
+        elif self.has_violation or self._reason is not EndReason.CANNOT_RUN:
+            # If the system does not start, the summary would only repeat the error below.
             self.attempt(partial(print_summary, console, self._summary, store, verbose=verbose))
         if console.failure is not None:
             problem = f"cannot write to standard output: {console.failure.strerror}"

@@ -25,7 +25,7 @@ from hearsay.campaign.sampling.sampling import sample
 from hearsay.campaign.sampling.values import DEFAULT, TIMEOUT, Choices
 from hearsay.campaign.spec import check_task, choices_of, default_spec, read_spec, tasks_of
 from hearsay.campaign.summary.coverage import coverage_of
-from hearsay.campaign.summary.summary import Summary, summarize
+from hearsay.campaign.summary.summary import Summary, is_finished, summarize
 from hearsay.campaign.task import Task
 from hearsay.campaign.workers import job_runner
 from hearsay.campaign.workers.jobs import Job, RunJob, ShrinkJob, WorkerSettings
@@ -522,7 +522,9 @@ def test_a_missing_server_is_reported_once_and_leaves_nothing_to_resume(tmp_path
     done = hearsay("campaign", "--system", system, "--nodes", "1", "--store", tmp_path / "runs")
     assert done.returncode == 2, done
     assert (done.stdout + done.stderr).count("apt install store") == 1
-    assert not list(tmp_path.glob("runs/campaigns/*/*"))
+    (directory,) = tmp_path.glob("runs/campaigns/*/*")
+    assert is_finished(directory)
+    assert "apt install store" in (directory / "summary.md").read_text()
 
 
 @pytest.mark.deep
