@@ -206,6 +206,7 @@ class LiveSystem:
         self._first_clients: dict[ProcessId, RoutedClient] = {}
         self._set_up_ns = 0
         self._was_disk_full = False
+        self._disk_had_room_at = Nanos(0)
         self._watch_tasks: list[asyncio.Task[None]] = []
         self._logging = ExitStack()
 
@@ -459,12 +460,17 @@ class LiveSystem:
 
     def newly_full_disk(self, now: Nanos) -> Iterator[Interference]:
         """Yield that the real disk is full, the first time that it is."""
+        if self._was_disk_full:  # A node may never get over one failed write.
+            return
+
         # With a fault that fills the disk, a log cannot tell which disk is meant.
         logs = () if self._has_full_disk_faults else self.logs.paths()
-        if not self._was_disk_full and (text := describe_full_disk(self._directory, logs)):
-            self._was_disk_full = True  # A node may never get over one failed write.
-            kind = InterferenceKind.FULL_DISK
-            yield Interference(time=now, kind=kind, since=now, until=FOREVER, description=text)
+        if text := describe_full_disk(self._directory, logs):
+            self._was_disk_full = True
+            kind, since = InterferenceKind.FULL_DISK, self._disk_had_room_at
+            yield Interference(time=now, kind=kind, since=since, until=FOREVER, description=text)
+        else:
+            self._disk_had_room_at = now
 
     # --- being ready -----------------------------------------------------------
 

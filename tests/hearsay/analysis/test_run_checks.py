@@ -24,17 +24,22 @@ from hearsay.checker.verdicts.verdict import (
     Valid,
     Verdict,
 )
-from hearsay.histories.calls.call import Ok, Read
+from hearsay.histories.calls.call import Ok, Read, Write
 from hearsay.histories.cluster.event import (
+    Completed,
     Event,
     Interference,
     InterferenceKind,
+    Invoked,
     JournalHeader,
     Note,
+    WorkloadState,
 )
 from hearsay.histories.history import History
 from hearsay.histories.journal.pairing import pair_events
+from hearsay.histories.op import ProcessId
 from hearsay.histories.text.notation_parser import parse_history
+from hearsay.workloads.catalogue import all_checkers, workload
 from tests.checker.journals import failed_call, fault
 from tests.ops import op_of
 
@@ -154,6 +159,33 @@ def test_one_check_can_be_run_alone(only: str | None, names: list[str]) -> None:
         history=READS, checkers=[Scripted([VALID])], file_checks={"raft": lambda: {"raft": VALID}}
     )
     assert list(run_checks(evidence, Budget(), only)) == names
+
+
+@pytest.mark.parametrize(("had_room_until", "is_invalid"), [(6, True), (5, False)])
+def test_a_violation_counts_if_the_disk_became_full_only_later(
+    had_room_until: int, *, is_invalid: bool
+) -> None:
+    events: list[Event] = []
+    calls = ((Write("x", 1), Ok()), (Write("x", 2), Ok()), (Read("x"), Ok(1)))
+    for op, (call, outcome) in enumerate(calls):
+        events.append(Invoked(time=Nanos(2 * op + 1), op=op, process=ProcessId(0), call=call))
+        events.append(
+            Completed(time=Nanos(2 * op + 2), op=op, process=ProcessId(0), outcome=outcome)
+        )
+    events.append(structs.replace(FULL_DISK, time=Nanos(7), since=Nanos(had_room_until)))
+    checkers = all_checkers(workload("register"))
+
+    verdicts = run_checks(
+        Evidence(history=pair_events(events), events=events, checkers=checkers), Budget()
+    )
+
+    assert verdicts.pop("environment") == Inconclusive(Cause.FULL_DISK, "full")
+    assert [type(verdict) for verdict in verdicts.values()] == ([Invalid] if is_invalid else [])
+
+    # These checkers would compare a part of the history with the state of the whole run.
+    events.append(WorkloadState(time=Nanos(8), values={"sent": "3"}))
+    evidence = Evidence(history=pair_events(events), events=events, checkers=checkers)
+    assert list(run_checks(evidence, Budget())) == ["environment"]
 
 
 def test_nothing_is_checked_after_a_full_disk() -> None:
