@@ -24,7 +24,7 @@ from hearsay.checker.verdicts.verdict import (
     Valid,
     Verdict,
 )
-from hearsay.histories.calls.call import Ok, Read, Write
+from hearsay.histories.calls.call import Call, Ok, Read, Write
 from hearsay.histories.cluster.event import (
     Completed,
     Event,
@@ -166,7 +166,11 @@ def test_a_violation_counts_if_the_disk_became_full_only_later(
     had_room_until: int, *, is_invalid: bool
 ) -> None:
     events: list[Event] = []
-    calls = ((Write("x", 1), Ok()), (Write("x", 2), Ok()), (Read("x"), Ok(1)))
+    calls: list[tuple[Call, Ok]] = [
+        (Write("x", 1), Ok()),
+        (Write("x", 2), Ok()),
+        (Read("x"), Ok(1)),
+    ]
     for op, (call, outcome) in enumerate(calls):
         events.append(Invoked(time=Nanos(2 * op + 1), op=op, process=ProcessId(0), call=call))
         events.append(
