@@ -32,6 +32,8 @@ class Guarantee:
     stall_max_ns: int
     automatic_failover: bool = True
     tolerates_partial_partitions: bool = False
+    limits_only_failovers: bool = False
+    """See ``JournalHeader``."""
 
     @classmethod
     def of(cls, header: JournalHeader, roles: Roles) -> Guarantee | None:
@@ -43,6 +45,7 @@ class Guarantee:
             stall_max_ns=round(1e9 * header.stall_max_s),
             automatic_failover=header.automatic_failover is not False,
             tolerates_partial_partitions=header.tolerates_partial_partitions is True,
+            limits_only_failovers=header.limits_only_failovers is True,
         )
 
     def must_serve(self, state: ClusterState) -> bool:

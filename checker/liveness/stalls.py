@@ -22,11 +22,17 @@ from __future__ import annotations
 from bisect import bisect_left, bisect_right
 from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass
-from itertools import filterfalse, pairwise
+from itertools import pairwise
 from typing import Final, NamedTuple, TypeAlias
 
 from hearsay.base.units import SECOND
-from hearsay.checker.liveness.cluster_state import ClusterState, is_degradation, periods_of
+from hearsay.checker.liveness.cluster_state import (
+    TRANSFER,
+    ClusterState,
+    affects_only_targets,
+    is_degradation,
+    periods_of,
+)
 from hearsay.checker.liveness.fault_timeline import AVAILABILITY_SOURCE, FAULT_ONSET_SLACK_NS
 from hearsay.checker.liveness.guarantee import Guarantee
 from hearsay.checker.verdicts.causes import Cause
@@ -176,7 +182,7 @@ class StallChecker:
 
         Return ``Inconclusive`` if clients saw one, but the calls do not prove it.
         """
-        stalls = [stall for stall in self.stalls() if not self._is_failed_recovery(stall)]
+        stalls = list(filter(self._is_limited, self.stalls()))
 
         proven: list[Stall] = []
         for stall in stalls:
@@ -372,6 +378,26 @@ class StallChecker:
         groups = (group for group in self._guarantee.roles.groups if group & called)
         return healthy & frozenset[str]().union(*groups)
 
+    def _is_limited(self, stall: Stall) -> bool:
+        """Return whether this check has to compare ``stall`` with the limit."""
+        if self._is_failed_recovery(stall):
+            return False
+        return self._needs_only_failover(stall) or not self._guarantee.limits_only_failovers
+
+    def _needs_only_failover(self, stall: Stall) -> bool:
+        """Return whether faults met ``stall``, and did no more than stop or isolate a minority."""
+        since_ns = stall.began_ns - FAULT_ONSET_SLACK_NS
+        faults = [
+            fault
+            for fault in self._history.faults
+            if fault.began < stall.ended_ns and fault.ended > since_ns
+        ]
+        failures = [fault for fault in faults if fault.kind != TRANSFER]
+        if not faults or not all(affects_only_targets(fault.kind) for fault in failures):
+            return False
+        roles = self._guarantee.roles
+        return roles.has_majority(roles.nodes.difference(*(fault.nodes for fault in failures)))
+
     def _is_failed_recovery(self, stall: Stall) -> bool:
         """Return whether ``stall`` never ended, and the run already reports that as a violation."""
         if not any(
@@ -397,7 +423,7 @@ class StallChecker:
     def _check_nodes_not_asked(self) -> Inconclusive | None:
         """Return ``Inconclusive`` if clients saw a stall beyond the limit, but at too few nodes."""
         too_long = filter(self._is_too_long, self._stalls_at_ends_of_periods())
-        stall = next(filterfalse(self._is_failed_recovery, too_long), None)
+        stall = next(filter(self._is_limited, too_long), None)
         if stall is None:
             return None
 

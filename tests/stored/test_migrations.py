@@ -91,7 +91,9 @@ def test_the_hang_time_is_the_limit_for_stalls_unless_one_was_declared(
     (header,) = events_of(
         json.dumps({"event": "opened", "schema_version": 1} | fields) + "\n", tmp_path
     )
-    assert header == JournalHeader(stall_max_s=stall_max_s)
+    assert isinstance(header, JournalHeader)
+    assert header.stall_max_s == stall_max_s
+    assert (header.limits_only_failovers is True) == ("stall_max_s" not in fields)
 
 
 @pytest.mark.parametrize(

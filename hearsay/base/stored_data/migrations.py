@@ -85,7 +85,11 @@ def regression_3(regression: _Fields) -> _Fields:
 
 
 def _header(header: _Fields) -> _Fields:
+    is_undeclared = bool(header.get("hang_time_s")) and not header.get("stall_max_s")
     header = _with_hang_time_as_limit(header)
+    if is_undeclared:
+        header["limits_only_failovers"] = True
+
     # 1ecf4af1 did not record this.  Simulated clients have always looked for the leader.
     is_simulated = "audits" in header.get("file_checks", ())
     follows_leader = header.get("options", {}).get("clients") == "leader"

@@ -130,6 +130,24 @@ def test_only_a_healthy_majority_must_serve(others: list[ClusterEvent], seconds:
 @pytest.mark.parametrize(
     ("others", "verdict"),
     [
+        (fault("kill", "n0"), Invalid),
+        (fault("membership:transfer", "n1"), Invalid),
+        ([], Valid),
+        (fault("partition:one-way", "n0", cuts="10 20"), Valid),
+        (fault("kill", "n0", "n1", span=(2, 3)), Valid),
+    ],
+)
+def test_a_limit_that_nobody_declared_holds_only_for_the_loss_of_a_minority(
+    others: list[ClusterEvent], verdict: type
+) -> None:
+    run = journal(others, all_refuse)
+    assert isinstance(verdict_of(run), Invalid)
+    assert isinstance(verdict_of(run, limits_only_failovers=True), verdict)
+
+
+@pytest.mark.parametrize(
+    ("others", "verdict"),
+    [
         (fault("kill", "n0"), Valid),
         (fault("partition:bridge", "n1", cuts="02 20"), Valid),
         (fault("kill", "n0", span=(1, 2)), Invalid),

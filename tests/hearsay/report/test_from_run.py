@@ -49,7 +49,7 @@ def test_where_other_code_simulated_it_traces_show_what_they_can(
     other = sample_plan(12, {"workload": "register", "nodes": 3, "time_s": 6.0})
     monkeypatch.setattr(inspector, "read_plan", lambda _: other)
     messages, routes = messages_of(analysis), analysis.inspector.routes()
-    assert messages.remark.startswith("Nodes do not record messages")
+    assert messages.remark.startswith("The messages cannot be made again")
     assert {"client", "entries"} <= {arrow.kind for arrow in messages.arrows}
     assert "gossip" not in {arrow.kind for arrow in messages.arrows}
     assert any("acknowledged by" in trail for trail in routes.values())

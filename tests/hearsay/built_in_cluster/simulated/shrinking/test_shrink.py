@@ -11,6 +11,7 @@ from msgspec.structs import replace
 
 from hearsay.base.errors import BadInput
 from hearsay.base.names import NodeId
+from hearsay.base.stored_data import formats
 from hearsay.base.units import MS, SECOND, Nanos
 from hearsay.built_in_cluster.simulated.exploration.systematic_runs import pairs
 from hearsay.built_in_cluster.simulated.faults import SIMULATED_FAULTS
@@ -315,7 +316,7 @@ def test_a_regression_test_that_is_none_is_refused(tmp_path: Path) -> None:
     path = tmp_path / "shrunk.json"
     with pytest.raises(BadInput, match="No such file"):
         read_regression(path)
-    path.write_text("{}", encoding="utf-8")
+    path.write_bytes(formats.REGRESSION.encode({}))
     with pytest.raises(BadInput, match="missing required field"):
         read_regression(path)
 
