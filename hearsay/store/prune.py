@@ -8,7 +8,7 @@ from typing import Final
 
 from hearsay.base.errors import EnvironmentFailure
 from hearsay.base.wall_clock import utc_now
-from hearsay.store.index import UNREADABLE, RunFilter, RunIndex, RunSummary
+from hearsay.store.index import UNCHECKED, UNREADABLE, RunFilter, RunIndex, RunSummary
 from hearsay.store.store import RunDirectory, RunStore
 
 MIB: Final = 2**20
@@ -26,8 +26,8 @@ The value is a guess.
 def prune(root: Path, query: RunFilter, *, keep: int, max_bytes: int = 0) -> list[RunSummary]:
     """Delete the runs that match the filter ``query``, the oldest first, and return them.
 
-    Failed runs are deleted only if the filter names their verdict.  Runs in progress are never
-    deleted, nor is anything that Hearsay did not make (see ``RunDirectory.is_hearsay_run``).
+    Failed and unchecked runs are deleted only if the filter names their verdict.  Runs in progress
+    are never deleted, nor is anything that Hearsay did not make (see ``is_hearsay_run``).
 
     Args:
         keep: Keep this many of the latest matching runs.
@@ -65,7 +65,8 @@ def _can_delete(directory: RunDirectory, run: RunSummary, query: RunFilter) -> b
     if directory.verdict.exists():
         is_asked_for = run.verdict == query.verdict
         return run.verdict == "valid" or is_asked_for
-    return _is_abandoned(directory)
+    # Its campaign may have been killed after it had recorded a violation.
+    return query.verdict == UNCHECKED and _is_abandoned(directory)
 
 
 def _is_abandoned(directory: RunDirectory) -> bool:

@@ -238,9 +238,9 @@ def _prune(options: RunsOptions, run_filter: RunFilter, store: Path, *, as_json:
         )
     if kept[UNCHECKED]:
         print_text(
-            f"Kept {format_count(kept[UNCHECKED], 'run')} without"
-            " a verdict. Such runs may still be"
-            " running, so --prune deletes them only after a day without changes."
+            f"Kept {format_count(kept[UNCHECKED], 'run')} without a verdict. Such runs may hold a"
+            " violation, or still be running. To delete those that have not changed for a day, add"
+            f" --keep-last 0 --verdict '{UNCHECKED}'."
         )
     return ExitCode.VALID
 

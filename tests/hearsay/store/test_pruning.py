@@ -48,7 +48,7 @@ def test_valid_runs_go_and_failures_stay(store: Path) -> None:
     assert not (store / deleted[0].name).exists()
 
 
-def test_a_run_under_way_stays_and_an_abandoned_one_goes(store: Path) -> None:
+def test_a_run_under_way_stays_and_an_abandoned_one_goes_only_on_request(store: Path) -> None:
     unchecked = RunFilter(verdict="not checked")
     (run,) = search_runs(store, unchecked)
     assert prune(store, unchecked, keep=0) == []
@@ -59,7 +59,8 @@ def test_a_run_under_way_stays_and_an_abandoned_one_goes(store: Path) -> None:
     os.utime(files[0])
     assert prune(store, unchecked, keep=0) == [], "one file has just changed"
     os.utime(files[0], (long_ago, long_ago))
-    assert [run.seed for run in prune(store, RunFilter(), keep=3)] == [1, 4]
+    assert [run.seed for run in prune(store, RunFilter(), keep=3)] == [1]
+    assert [run.seed for run in prune(store, unchecked, keep=0)] == [4]
 
 
 def test_only_as_many_go_as_are_too_large(store: Path) -> None:

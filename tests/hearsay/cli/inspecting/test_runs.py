@@ -81,7 +81,7 @@ def test_pruning_says_how_to_delete_what_it_spares(store: Path) -> None:
         "Kept 1 invalid run. To delete such runs, add --keep-last 0 --verdict invalid." in message
     )
     assert "inconclusive" not in message
-    assert "Kept 1 run without a verdict. Such runs may still be running" in message
+    assert "Kept 1 run without a verdict. Such runs may hold a violation" in message
 
 
 def test_pruning_counts_what_remains_even_if_the_index_cannot_be_written(store: Path) -> None:
