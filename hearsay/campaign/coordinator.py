@@ -22,7 +22,6 @@ from hearsay.base.wall_clock import RunClock, monotonic_seconds
 from hearsay.campaign.code_changes.line_tracker import LineTracker
 from hearsay.campaign.ending.deadline import EndDeadline
 from hearsay.campaign.ending.reserve import full_disk_error
-from hearsay.campaign.ending.run_notes import RunNotes
 from hearsay.campaign.ending.stopped_runs import StoppedRuns
 from hearsay.campaign.estimates import Estimates
 from hearsay.campaign.failures.earlier_failures import with_retries
@@ -50,6 +49,7 @@ from hearsay.campaign.summary.summary import planned_tasks, unfinished_tasks
 from hearsay.campaign.task import Task, required_tasks
 from hearsay.campaign.triage import SHRINK_MARGIN_S, Triage
 from hearsay.campaign.workers.jobs import CanaryJob, CheckJob, Job, RerunJob, RunJob, ShrinkJob
+from hearsay.campaign.workers.run_notes import RunNotes
 from hearsay.store.store import RunDirectory, RunStore
 
 CHECKING_PHASE: Final = "checking the runs that were under way"
@@ -362,7 +362,7 @@ class Coordinator:
         is_stopped = isinstance(job, CheckJob) or self._is_stopping
         if is_stopped and result.verdict in ("inconclusive", "environment"):
             if result.run:
-                self.stopped.on_checked(job.task, result.run)
+                self.stopped.on_checked(result)
             return
 
         if isinstance(job, CheckJob):

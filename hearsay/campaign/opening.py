@@ -3,7 +3,8 @@
 from __future__ import annotations
 
 import time
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
+from contextlib import suppress
 from operator import attrgetter
 from pathlib import Path
 from typing import Final
@@ -27,8 +28,10 @@ from hearsay.campaign.records import (
 )
 from hearsay.campaign.spec import Spec, choices_of, known_failures_of, raw_run_options
 from hearsay.campaign.summary.summary import is_finished
+from hearsay.campaign.workers.run_notes import RunNotes
+from hearsay.report.wording import printable
 from hearsay.store.provenance import git_commit
-from hearsay.store.store import CAMPAIGNS, RunStore, make_unique_dir
+from hearsay.store.store import CAMPAIGNS, RunDirectory, RunStore, make_unique_dir
 
 LOCK_WAIT_S: Final = 2.0
 """The workers of a killed campaign hold its lock until they have died, too; a guess."""
@@ -52,7 +55,7 @@ def open_campaign(
 
     Only the user knows whether the system is unchanged: git does not see a server that was rebuilt.
     Fresh seeds count up from ``seed``, if it is given.  ``on_note`` gets the reason why nothing is
-    resumed.
+    resumed, and the runs that killed campaigns have left.
 
     Raises:
         BadInput: The file of known failures, or an option of random runs, is wrong.
@@ -77,6 +80,8 @@ def open_campaign(
         RunStore(store).make_folder(folder)
         if resume and (found := _find_resumable(folder, record, on_note)) is not None:
             return found
+        for line in _left_by_killed_campaigns(store, folder):
+            on_note(line)
         directory = CampaignDirectory(make_unique_dir(folder, now.strftime("%Y%m%dT%H%M%SZ")))
     except OSError as error:
         raise EnvironmentFailure(f"cannot write {folder}: {error.strerror}") from error
@@ -102,7 +107,9 @@ def _find_resumable(
             record = read_campaign(path)
             if _RESUME_KEY(record) == _RESUME_KEY(wanted):
                 return _lock_when_free(path), record
-            problems.append(f"{short_path(path)} had other files, options or code")
+            problems.append(
+                f"{short_path(path)} had other files, options or code, or another Hearsay"
+            )
         except (BadInput, CampaignLocked) as error:
             problems.append(str(error))
 
@@ -111,6 +118,26 @@ def _find_resumable(
     else:
         on_note("There is nothing to resume, so a new campaign begins.")
     return None
+
+
+def _left_by_killed_campaigns(store: Path, folder: Path) -> Iterator[str]:
+    """Name the runs of killed campaigns that have shown a violation, or may show one.
+
+    Only --resume would put them into a summary, but a nightly job always begins a new campaign.
+    """
+    for file in sorted(folder.glob("*/campaign.json")):
+        if (file.parent / "summary.json").exists():
+            continue
+        with suppress(BadInput, EnvironmentFailure), CampaignDirectory(file.parent) as killed:
+            results = killed.read_findings().by_task.values()
+            invalid = (result.run for result in results if result.verdict == "invalid")
+            under_way = (note.run for note in RunNotes(killed.path).read())
+            runs = (RunDirectory(store / name) for name in dict.fromkeys((*invalid, *under_way)))
+            if commands := [run.command("check") for run in runs if run.is_hearsay_run()]:
+                yield (
+                    f"The campaign {killed.name} was killed, and no summary has these failed or"
+                    f" unchecked runs of it: {printable('; '.join(commands))}"
+                )
 
 
 def _lock_when_free(path: Path) -> CampaignDirectory:

@@ -17,10 +17,10 @@ from hearsay.base.stored_data.format import VERSION_FIELD, Format
 from hearsay.built_in_cluster.adapter.client_log import Attempt
 from hearsay.built_in_cluster.simulated.guarantees import Guarantees
 from hearsay.built_in_cluster.simulated.shrinking.regression import Regression
-from hearsay.campaign.ending.run_notes import RunNote
 from hearsay.campaign.failures.earlier_failures import KeptFailures
 from hearsay.campaign.records import CampaignRecord, Record
 from hearsay.campaign.summary.summary import Summary
+from hearsay.campaign.workers.run_notes import RunNote
 from hearsay.histories.cluster.event import Event
 from hearsay.histories.cluster.observation import Observation
 from hearsay.histories.cluster.poll import NodePoll

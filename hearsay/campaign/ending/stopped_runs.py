@@ -12,10 +12,10 @@ from pathlib import Path
 from msgspec import Struct
 
 from hearsay.base.errors import BadInput
-from hearsay.campaign.ending.run_notes import RunNote, RunNotes
-from hearsay.campaign.records import TaskResult
+from hearsay.campaign.records import CampaignResults, TaskResult
 from hearsay.campaign.task import Task
 from hearsay.campaign.workers.jobs import CheckJob
+from hearsay.campaign.workers.run_notes import RunNote, RunNotes
 from hearsay.checker.verdicts.signature import signatures
 from hearsay.checker.verdicts.verdict import Invalid, combine
 from hearsay.store.store import RunDirectory
@@ -23,17 +23,19 @@ from hearsay.store.verdict_file import describe_verdict, read_verdicts, verdict_
 
 
 class StoppedRun(Struct, frozen=True, kw_only=True):
-    """A stopped run in which no violation was found.
+    """A stopped run in which no new violation was found.
 
     Attributes:
         title: That of its task.
         run: Its path relative to the run store; empty if it was only in a simulator's memory.
         command: The command that checks it, if the campaign has not done so; else empty.
+        known: The indexes of the known failures that it showed.
     """
 
     title: str
     run: str
     command: str = ""
+    known: tuple[int, ...] = ()
 
 
 class StoppedRuns:
@@ -46,7 +48,7 @@ class StoppedRuns:
         self._tasks = tasks
         self._tried: set[str] = set()
         """The runs whose check has begun; one that fails is not tried again."""
-        self._checked: dict[str, Task] = {}
+        self._checked: dict[str, TaskResult] = {}
 
     def next_check(self, busy_tasks: Collection[int]) -> CheckJob | None:
         """Return the check of a run that has lost its worker; the ``busy_tasks`` still have one."""
@@ -57,10 +59,10 @@ class StoppedRuns:
                 return CheckJob(task=task, run=note.run, sizes=note.sizes)
         return None
 
-    def on_checked(self, task: Task, run: str) -> None:
-        """Note that ``run`` has shown no violation before it was stopped."""
-        self._checked[run] = task
-        self._notes.remove(run)
+    def on_checked(self, result: TaskResult) -> None:
+        """Note that a stored run has shown no new violation before it was stopped."""
+        self._checked[result.run] = result
+        self._notes.remove(result.run)
 
     def unchecked(self) -> list[RunNote]:
         return [note for note in self._notes.read() if self._is_own(note)]
@@ -94,9 +96,13 @@ class StoppedRuns:
                     sizes=note.sizes,
                 )
 
-    def summary(self, unfinished: Collection[int]) -> Iterator[StoppedRun]:
+    def summary(
+        self, unfinished: Collection[int], results: CampaignResults
+    ) -> Iterator[StoppedRun]:
         """Yield all stopped runs, the unchecked first; ``unfinished`` tasks have no result."""
-        notes = self.unchecked()
+        # A run keeps its note if the disk had no room for its record, but it has been checked.
+        checked = {result.run for result in results.by_task.values()}
+        notes = [note for note in self.unchecked() if note.run not in checked]
         for note in notes:
             task, run = self._tasks[note.task], RunDirectory(self._store / note.run)
             # A simulated run is written only when it is over, so its files may be incomplete.
@@ -104,13 +110,13 @@ class StoppedRuns:
             command = run.command("check") if is_whole else task.command()
             yield StoppedRun(title=task.title, run=note.run, command=command)
 
-        stored = {note.task for note in notes} | {task.number for task in self._checked.values()}
+        stored = {note.task for note in notes} | {result.task for result in self._checked.values()}
         for number in sorted(set(unfinished) - stored):
             if not (task := self._tasks[number]).live:
                 yield StoppedRun(title=task.title, run="", command=task.command())
 
-        for name, task in self._checked.items():
-            yield StoppedRun(title=task.title, run=name)
+        for name, result in self._checked.items():
+            yield StoppedRun(title=self._tasks[result.task].title, run=name, known=result.known)
 
     def _is_own(self, note: RunNote) -> bool:
         """Return whether ``note`` leads to a run of this campaign; the user may have pruned it."""

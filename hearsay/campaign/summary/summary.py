@@ -294,7 +294,7 @@ def summarize(
         coverage=tuple(coverage_of(record.choices, tasks, results)),
         changed_lines=summarize_lines(record.changes, runs) if record.changes else None,
         known_file=record.spec.known,
-        known=tuple(_known_summaries(record, results)),
+        known=tuple(_known_summaries(record, results, stopped)),
         earlier=tuple(retried_failures(record, tasks, results)),
     )
 
@@ -400,15 +400,18 @@ def _warning_summaries(runs: Iterable[TaskResult]) -> Iterator[WarningSummary]:
         yield WarningSummary(kind=kind, runs=count, example=examples[kind])
 
 
-def _known_summaries(record: CampaignRecord, results: CampaignResults) -> Iterator[KnownSummary]:
+def _known_summaries(
+    record: CampaignRecord, results: CampaignResults, stopped: Sequence[StoppedRun]
+) -> Iterator[KnownSummary]:
     for number, entry in enumerate(record.known):
-        runs = [result for result in results.by_task.values() if number in result.known]
+        runs = [result.run for result in results.by_task.values() if number in result.known]
+        runs += (stopped_run.run for stopped_run in stopped if number in stopped_run.known)
         yield KnownSummary(
             signature=" and ".join(entry.signatures),
             conditions=", ".join(entry.conditions.values()),
             reason=entry.reason,
             size=len(runs),
-            run=runs[0].run if runs else "",
+            run=runs[0] if runs else "",
         )
 
 

@@ -11,6 +11,7 @@ from typing import Final, NamedTuple, assert_never
 from hearsay.base.exit_codes import ExitCode
 from hearsay.base.units import MS
 from hearsay.campaign.code_changes.line_tracker import LinesSummary
+from hearsay.campaign.ending.stopped_runs import StoppedRun
 from hearsay.campaign.records import KNOWN, NO_EFFECT, TOLERATED, EndReason
 from hearsay.campaign.sampling.applicability import inapplicable
 from hearsay.campaign.summary.summary import FailureGroup, KnownSummary, Summary
@@ -279,14 +280,14 @@ def earlier_lines(summary: Summary) -> list[str]:
 
 def stopped_lines(summary: Summary) -> list[str]:
     """Name the runs that did not come to their end, and the commands that check the unchecked."""
-    return [
-        printable(
-            f"A stopped run was not checked. To check it: {stopped.command}"
-            if stopped.command
-            else f"A stopped run had shown no violation, and is kept: {stopped.run}"
-        )
-        for stopped in summary.stopped
-    ]
+    return [printable(_describe_stopped(stopped)) for stopped in summary.stopped]
+
+
+def _describe_stopped(stopped: StoppedRun) -> str:
+    if stopped.command:
+        return f"A stopped run was not checked. To check it: {stopped.command}"
+    shown = "only known failures" if stopped.known else "no violation"
+    return f"A stopped run had shown {shown}, and is kept: {stopped.run}"
 
 
 def left_out_lines(summary: Summary) -> list[str]:

@@ -18,8 +18,8 @@ from hearsay.analysis.progress import CheckProgress
 from hearsay.base.errors import BadInput
 from hearsay.base.units import SECOND, Nanos
 from hearsay.base.wall_clock import deadline_after, utc_now
-from hearsay.campaign.ending.run_notes import CHECKING, RunNote, RunNotes
 from hearsay.campaign.workers.jobs import WorkerSettings
+from hearsay.campaign.workers.run_notes import CHECKING, RunNote, RunNotes
 from hearsay.driver.run_state import Phase
 from hearsay.driver.watcher import Watcher
 from hearsay.histories.cluster.event import Event

@@ -167,7 +167,8 @@ def execute_campaign(
     changes = changed_lines(options.base) if has_built_in else None
 
     deadline = EndDeadline(monotonic_seconds)
-    on_stop_signal(deadline.on_signal)
+    if options.resume:  # It may have results already, which a signal must not hide.
+        on_stop_signal(deadline.on_signal)
     directory, record = open_campaign(
         store,
         options.file,
@@ -209,6 +210,9 @@ def execute_campaign(
         except Exception as error:  # noqa: BLE001  A resumed campaign has results to report.
             workers = _NoWorkers(error)
         coordinator = Coordinator(directory, record, workers, progress, deadline)
+        # Planning the runs of a long budget takes a while.  Until now, a signal ends a new campaign
+        # at once, because it has nothing to lose.
+        on_stop_signal(deadline.on_signal)
         progress.attach(coordinator, first_seed(record.spec, record.first_fresh))
 
         end = CampaignEnd(directory, record, coordinator)

@@ -173,7 +173,7 @@ class CampaignEnd:
             seconds=coordinator.elapsed_s,
             tests=self._write_tests(),
             unfinished=coordinator.unfinished,
-            stopped=list(coordinator.stopped.summary(coordinator.unfinished)),
+            stopped=list(coordinator.stopped.summary(coordinator.unfinished, self.results)),
             error=self._errors[0] if has_own_error else None,
         )
 

@@ -9,12 +9,12 @@ from typing import Final, NamedTuple
 
 from hearsay.base.wall_clock import utc_now
 from hearsay.campaign.coordinator import Coordinator
-from hearsay.campaign.ending.run_notes import CHECKING, RunNote
 from hearsay.campaign.failures.groups import signature_of
 from hearsay.campaign.records import Record, TaskResult
 from hearsay.campaign.summary import wording
 from hearsay.campaign.task import LIVE_OVERHEAD_S, Task
 from hearsay.campaign.workers.jobs import RerunJob, RunJob
+from hearsay.campaign.workers.run_notes import CHECKING, RunNote
 from hearsay.cli.running.campaign_console import CampaignConsole
 from hearsay.cli.running.progress_line import ProgressLine
 from hearsay.cli.running.status_line import WAIT_MIN_S, describe_phase

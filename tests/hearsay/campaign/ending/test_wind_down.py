@@ -14,15 +14,15 @@ from hearsay.base.errors import BadInput, EnvironmentFailure
 from hearsay.campaign.coordinator import CannotRun, Coordinator
 from hearsay.campaign.ending.deadline import AFTER_SIGNAL_S, WITHOUT_SIGNAL_S, EndDeadline
 from hearsay.campaign.ending.reserve import Reserve
-from hearsay.campaign.ending.run_notes import RunNote
 from hearsay.campaign.failures.earlier_failures import read_failures
 from hearsay.campaign.opening import open_campaign
-from hearsay.campaign.records import EndReason, Record
+from hearsay.campaign.records import CampaignDirectory, EndReason, Record
 from hearsay.campaign.spec import read_spec
 from hearsay.campaign.summary import wording
 from hearsay.campaign.summary.summary import Summary, read_summary
 from hearsay.campaign.workers.job_runner import failure_record
 from hearsay.campaign.workers.jobs import CheckJob, Job, RunJob
+from hearsay.campaign.workers.run_notes import RunNote
 from hearsay.cli.running import campaign_end
 from hearsay.cli.running.campaign_console import CampaignConsole
 from hearsay.cli.running.campaign_end import CampaignEnd, Exports
@@ -50,6 +50,7 @@ class Night:
     folder: Path
     outcome: Callable[[RunJob | CheckJob], Record] = lambda job: task_result(job.task.number)
     count: int = 1
+    text: str = TEXT
     jobs: list[Job] = field(default_factory=list)
     messages: list[str] = field(default_factory=list)
 
@@ -69,7 +70,7 @@ class Night:
 
     def run(self) -> int:
         """Make or resume the campaign, and return its exit code."""
-        file, store = written(self.folder, TEXT), self.folder / "runs"
+        file, store = written(self.folder, self.text), self.folder / "runs"
         self.directory, record = open_campaign(
             store, file, *read_spec(file), resume=True, on_note=self.messages.append
         )
@@ -199,6 +200,53 @@ def test_a_stopped_run_is_kept_and_named_and_its_task_is_left_to_resume(
     assert resumed.run() == 0
     assert [type(job) for job in resumed.jobs] == [CheckJob] * (not can_check) + [RunJob] * 2
     assert run.is_hearsay_run()
+
+
+def test_a_stopped_run_that_showed_a_known_failure_counts_for_that_entry(night: Night) -> None:
+    (night.folder / "known.toml").write_text('[[known]]\nsignature = "a: b"\nreason = "old"\n')
+    night.text = f'known = "known.toml"\n{TEXT}'
+
+    def outcome(job: RunJob | CheckJob) -> Record:
+        night.coordinator.deadline.on_signal()
+        return replace(task_result(0, "inconclusive", run=night.begin_run(job)), known=(0,))
+
+    night.outcome = outcome
+    assert night.run() == 3
+    (known,), (stopped,) = night.summary.known, night.summary.stopped
+    assert (known.size, known.run) == (1, stopped.run)
+    assert "only known failures" in night.directory.markdown.read_text()
+
+
+def test_a_checked_run_whose_record_found_no_room_is_not_called_unchecked(
+    night: Night, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    def fail(*_: object) -> None:
+        raise EnvironmentFailure("the disk is full")
+
+    monkeypatch.setattr(CampaignDirectory, "append", fail)
+    night.outcome = lambda job: replace(
+        failing(0), run=job.run if isinstance(job, CheckJob) else night.begin_run(job)
+    )
+    assert (night.run(), night.summary.stopped) == (1, ())
+
+
+def test_a_new_campaign_names_the_runs_that_a_killed_one_has_left(night: Night) -> None:
+    runs = []
+
+    def outcome(job: RunJob | CheckJob) -> Record:
+        runs.append(night.begin_run(job))
+        if job.task.number:
+            raise SystemExit  # As with SIGKILL, nothing more is written.
+        return replace(failing(0), run=runs[0])
+
+    night.outcome = outcome
+    with pytest.raises(SystemExit):
+        night.run()
+
+    other = Night(night.folder, text=f"# It has changed.\n{TEXT}")
+    assert other.run() == 0
+    assert "was killed" in other.messages[-1]
+    assert [run in other.messages[-1] for run in runs] == [True, True]
 
 
 @pytest.mark.parametrize("name", ["register/other", "../outside/register/other"])

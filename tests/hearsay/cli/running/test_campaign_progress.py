@@ -9,10 +9,10 @@ from unittest.mock import Mock
 
 import pytest
 
-from hearsay.campaign.ending.run_notes import CHECKING, RunNote
 from hearsay.campaign.records import CampaignResults, TaskResult
 from hearsay.campaign.task import Task
 from hearsay.campaign.workers.jobs import CampaignBudget, RunJob
+from hearsay.campaign.workers.run_notes import CHECKING, RunNote
 from hearsay.cli.running import campaign_progress
 from hearsay.cli.running.campaign_console import CampaignConsole
 from hearsay.cli.running.campaign_progress import CampaignProgress
