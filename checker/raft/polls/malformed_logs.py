@@ -16,6 +16,7 @@ systems have gaps by nature; a *hole* is a gap that is not natural for its syste
 from __future__ import annotations
 
 from collections.abc import Iterable, Iterator, Mapping, Sequence
+from itertools import chain
 from typing import Final, NamedTuple
 
 from hearsay.checker.raft.polls.polled_logs import IndexGap, index_gaps, labelled_log
@@ -71,9 +72,12 @@ def check_order(
 def check_gaps(
     holes: set[IndexGap], logs: Mapping[str, Sequence[LogPoll]], violations: Violations
 ) -> None:
-    """Report the ``holes`` that neither compaction nor a torn reading explains."""
+    """Report the ``holes`` that neither a snapshot nor a torn reading explains.
+
+    It is no excuse that the node once had the missing entries: compaction drops the beginning of a
+    log, and not its middle.
+    """
     for node, polls in logs.items():
-        once_had = {(entry.index, entry.term) for poll in polls for entry in poll.added}
         own_holes = [(poll, gap) for poll in polls for gap in index_gaps(poll) if gap in holes]
         for poll, gap in own_holes:
             own = _reading_that_confirms(gap, poll, polls)
@@ -81,27 +85,31 @@ def check_gaps(
                 continue
             before, after = gap
             (end,) = slice_log(own.log, after, after + 1)
-            other = _reading_that_fills(before, end, _readings(logs, except_node=node))
+            # The node's own earlier log will do, if no other node shows that part.
+            readings = chain(_readings(logs, except_node=node), _replay(polls))
+            other = _reading_that_fills(before, end, readings)
             if other is None:
                 continue
 
-            # A node that is killed while it compacts its own log may leave a hole, and has skipped
-            # nothing.  But entries of a dead branch, which it had to truncate, are no excuse.
-            lacking = slice_log(other.log, before + 1, after)
-            if any((entry.index, entry.term) in once_had for entry in lacking):
-                continue
-
-            missing = lacking[0]
+            missing = slice_log(other.log, before + 1, after)[0]
+            if other.poll.node == node:
+                other_label = f"{node}, at another time"
+                text = f"{node} had entry {missing.index} before its entry {after}, but not always"
+            else:
+                other_label = other.poll.node
+                text = (
+                    f"{other_label} and {node} both had an entry {after}, but {node} lacked entry"
+                    f" {missing.index} before it"
+                )
             witness = own.witness(before, after + 1)
             violations.report(
                 Invariant.LOG_MATCHING,
-                f"{other.poll.node} and {node} both had an entry {after}, but {node} lacked entry"
-                f" {missing.index} before it",
+                text,
                 other.witness(before, after + 1),
                 witness,
                 blamed=witness,
                 logs=diff_logs(
-                    labelled_log(other.poll.node, other.log),
+                    labelled_log(other_label, other.log),
                     labelled_log(node, own.log),
                     missing.index,
                     after,

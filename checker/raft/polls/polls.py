@@ -8,7 +8,7 @@ facts are taken only from answers that stayed the same for a while.
 from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
-from itertools import chain
+from itertools import chain, pairwise
 from typing import Final, NamedTuple
 
 from hearsay.base.units import SECOND
@@ -78,10 +78,21 @@ def record_polls(
 
 
 class _LatestLog(NamedTuple):
-    """A node's latest log, and its commit index before that was read."""
+    """A node's latest log, its commit index before that was read, and its ``previous`` log."""
 
     entries: Sequence[LogEntry]
     commit_index: int
+    previous: Sequence[LogEntry]
+
+    @property
+    def has_new_gap(self) -> bool:
+        """Return whether the log has a gap that only one more poll can tell from a torn reading."""
+        return not _gaps(self.entries) <= _gaps(self.previous)
+
+
+def _gaps(log: Sequence[LogEntry]) -> set[IndexGap]:
+    neighbours = pairwise(entry.index for entry in log)
+    return {(before, after) for before, after in neighbours if after != before + 1}
 
 
 class SuspectedViolations:
@@ -118,10 +129,12 @@ class SuspectedViolations:
 
     def record_log(self, node: str, log: Sequence[LogEntry]) -> None:
         commit_index = self._latest.get(node, Status()).commit_index or 0
-        self._logs[node] = _LatestLog(log, commit_index)
+        previous = self._logs[node].entries if node in self._logs else ()
+        self._logs[node] = _LatestLog(log, commit_index, previous)
 
     def exist(self) -> bool:
-        return self._statuses_conflict() or self._logs_conflict()
+        has_new_gap = any(log.has_new_gap for log in self._logs.values())
+        return has_new_gap or self._statuses_conflict() or self._logs_conflict()
 
     def _statuses_conflict(self) -> bool:
         """Return whether states differ, a node's term had two leaders, or its term went back."""

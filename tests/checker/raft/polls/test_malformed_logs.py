@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import pytest
 
+from hearsay.checker.raft.polls.polls import SuspectedViolations
 from hearsay.checker.raft.violations import Invariant
 from hearsay.histories.cluster.event import Note
 from hearsay.histories.cluster.poll import DisorderedLogPoll, LogEntry
@@ -85,7 +86,9 @@ def test_the_nodes_are_not_blamed_once_the_method_is() -> None:
         pytest.param([WHOLE, "4/1 5/1"], ["1/1 4/1"] * 2, False, id="a snapshot"),
         pytest.param([WHOLE] * 3, ["1/1 4/1", "1/1 4/1", "1/1"], False, id="a stalled batch"),
         pytest.param([WHOLE] * 4, ["1/1 4/1", "1/1", *["1/1 4/1"] * 2], True, id="it comes back"),
-        pytest.param([WHOLE] * 3, [WHOLE, *["1/1 4/1 5/1"] * 2], False, id="its own compaction"),
+        pytest.param([WHOLE] * 3, [WHOLE, *["1/1 4/1 5/1"] * 2], True, id="it once had them"),
+        pytest.param([WHOLE] * 3, [WHOLE, "1/1 4/1 5/1", "4/1 5/1"], False, id="torn compaction"),
+        pytest.param([WHOLE] * 3, [WHOLE, *["4/1 5/1"] * 2], False, id="a compacted prefix"),
         pytest.param([WHOLE] * 3, ["1/1 4/1", "1/1 2/1 3/1", "1/1 2/1 3/1"], False, id="filled"),
         pytest.param(["1/1 2/1 3/1"] * 2, ["1/1 4/1"] * 2, False, id="no other log has its end"),
         pytest.param([WHOLE] * 2, ["1/1 2/1 5/2"] * 2, False, id="its end is of another term"),
@@ -112,6 +115,21 @@ def test_a_gap_is_a_violation_unless_something_explains_it(
     for leader_log, follower_log in zip(leader, follower, strict=True):
         polls.show("n0", log=leader_log, times=1).show("n1", log=follower_log, times=1)
     assert (Invariant.LOG_MATCHING in polls.broken()) == is_broken
+
+
+def test_a_single_node_is_compared_with_its_own_earlier_log() -> None:
+    polls = Polls().show("n0", log=WHOLE, times=2)
+    assert not polls.broken()
+    anomaly = polls.show("n0", log="1/1 2/1 4/1 5/1", times=2).broken()[Invariant.LOG_MATCHING]
+    assert "n0 had entry 3 before its entry 4" in anomaly.explanation
+
+
+def test_a_gap_in_the_last_poll_calls_for_one_more() -> None:
+    suspected, doubts = SuspectedViolations(), []
+    for indexes in ((1, 2, 3), (1, 3), (1, 3)):
+        suspected.record_log("n0", [LogEntry(index, 1, "") for index in indexes])
+        doubts.append(suspected.exist())
+    assert doubts == [False, True, False]
 
 
 def test_the_warning_about_digests_says_how_to_make_them_a_proof() -> None:

@@ -414,6 +414,7 @@ LEGAL = {
         "n1", log="1/1 2/0", commit=3, times=LONG
     ),
     "stale entries before a snapshot": agreed("1/1 2/1 3/1 4/1")
+    .show("n0", log="4/1")
     .restart("n1")
     .show("n1", "follower", 1, log="1/1 2/0 4/1", commit=4)
     .rest("n0", "n1"),
@@ -430,8 +431,10 @@ LEGAL = {
     "an old entry that is committed late": led(4, "1/1 2/2 3/4", 3)
     .show("n1", "leader", 3, log="1/1 2/3")
     .rest("n0", "n1"),
-    "a hole in an oplog": agreed("10/1 20/1 30/1")
+    "a hole in an oplog that is filled": agreed("10/1")
+    .show("n0", log="10/1 20/1 30/1")
     .show("n1", log="10/1 30/1", commit=10)
+    .show("n1", log="10/1 20/1 30/1")
     .rest("n1"),
 }
 
