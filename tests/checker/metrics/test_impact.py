@@ -8,7 +8,7 @@ from msgspec.structs import replace
 from hearsay.checker.inconclusive.failover import FailoverAttempt
 from hearsay.checker.metrics.impact import Impact, impact_of
 from hearsay.checker.metrics.longest_stall import LongestStall, longest_stall
-from hearsay.histories.calls.call import Ok, Read, Write
+from hearsay.histories.calls.call import Indeterminate, Ok, Outcome, Read, Write
 from hearsay.histories.cluster.event import Note
 from hearsay.histories.cluster.roles import Roles
 from tests.checker.journals import NODES, REFUSED, ClusterEvent, at, fault, journal
@@ -62,7 +62,7 @@ def test_a_fault_without_effect_has_caused_no_failover() -> None:
 def test_the_longest_stall_is_measured_under_any_fault(
     faults: list[ClusterEvent], during: str
 ) -> None:
-    assert str(longest_stall(*journal(faults))) == f"6.1 s without a successful write, {during}"
+    assert str(longest_stall(*journal(faults))) == f"5.9 s without a successful write, {during}"
 
 
 def test_reads_do_not_end_a_stall_of_writes() -> None:
@@ -84,6 +84,28 @@ def test_a_stall_goes_on_after_healing_only_if_calls_still_fail(
     events, history = journal(
         [Note(time=at(4), text="", topic="healing")],
         lambda second: ("n1", 0, REFUSED) if second < 4 or fails_after_healing else None,
+    )
+    assert round(longest_stall(events, history).duration_ns / 1e9) == seconds
+
+
+@pytest.mark.parametrize(
+    ("write", "reads", "seconds"),
+    [
+        pytest.param((0, Ok()), Ok(), 0, id="no write is tried"),
+        pytest.param((0, REFUSED), Ok(), 0, id="none is tried after a refusal"),
+        pytest.param((5, Ok()), Ok(), 2, id="a slow write"),
+        pytest.param((4, Indeterminate("timed out")), Ok(), 1, id="a write that times out"),
+        pytest.param((4, Indeterminate("timed out")), REFUSED, 6, id="no call is answered"),
+    ],
+)
+def test_time_in_which_no_write_was_tried_is_no_stall(
+    write: tuple[int, Outcome], reads: Outcome, seconds: int
+) -> None:
+    """One write is made at 3 s, and the next at 9 s; ``write`` has its end and its outcome."""
+    events, history = journal(
+        [],
+        lambda second: ("n1", *write) if second == 3 else ("n1", 0, reads),
+        lambda second: Read("k") if 3 < second < 9 else Write("k", 1),
     )
     assert round(longest_stall(events, history).duration_ns / 1e9) == seconds
 
