@@ -133,7 +133,6 @@ class GossipRaft(Tuning, Replicated, Reconfigurable, Simulated):
         }
     )
     tolerates_partial_partitions = True
-    recovery_timeout_s = 30.0
     gossip_cut = GOSSIP_CUT
     pull_cut = PULL_CUT
     transfer_cut = TRANSFER_CUT
@@ -162,6 +161,10 @@ class GossipRaft(Tuning, Replicated, Reconfigurable, Simulated):
     @property
     def stall_max_s(self) -> float:  # type: ignore[override]
         return STALL_SLACK_S + ELECTIONS_MAX * self.election_timeout_max_ms / 1000
+
+    @property
+    def recovery_timeout_s(self) -> float:  # type: ignore[override]
+        return max(30.0, self.stall_max_s)
 
     @property
     def campaign(self) -> Campaign:

@@ -42,6 +42,7 @@ class DriverOptions:
         operation_timeout: Limit for one call; a little more than the client's own time-out, which
             gives a more specific reason.
         recovery_max: Limit from healing until the system serves, and all nodes agree.
+        healing_max_ns: Limit for the healing itself, which may start nodes; 0 is ``recovery_max``.
         final_pause: If not 0, the pause without calls before the final reads.
         final_max: A round of final reads ends once it has shown nothing new for this long.
         reconnect_ops: A worker reconnects after this many ok or failed calls; 0 means never.
@@ -66,6 +67,7 @@ class DriverOptions:
     cutoff: Cutoff | None = None
     operation_timeout: Nanos
     recovery_max: Nanos = RECOVERY_MAX
+    healing_max_ns: int = 0
     final_pause: Nanos = Nanos(0)  # noqa: RUF009  The default is an immutable int.
     final_max: Nanos = FINAL_MAX
     reconnect_ops: int = 0

@@ -315,7 +315,15 @@ def has_fixed_size(system: System) -> bool:
 
 
 def recovery_timeout_s(system: System) -> float:
-    """Return the seconds that ``system`` may take to recover after healing."""
+    """Return the seconds that ``system`` may take to recover after healing.
+
+    A declared limit holds as it is.  The default is never below the limits for a start or a stall.
+    """
+    name = "recovery_timeout_s"
+    owners = (system, *type(system).__mro__)
+    owner = next(owner for owner in owners if name in getattr(owner, "__dict__", ()))
+    if owner is not System:
+        return system.recovery_timeout_s
     return max(system.recovery_timeout_s, system.start_timeout_s, system.stall_max_s or 0)
 
 

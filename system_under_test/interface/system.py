@@ -169,8 +169,8 @@ class System:
             taken is killed, as with ``flock`` or a lease.  Each client then stays at its node.
         recovery_timeout_s: The seconds after healing within which the system must serve what it
             served before, and its members must catch up.  If reads may lag, a write is lost once
-            they have shown nothing new for this long.  Hearsay raises it to ``start_timeout_s`` or
-            ``stall_max_s``, if one of these is longer.
+            they have shown nothing new for this long.  If you do not set it, it is the longest of
+            60 s, ``start_timeout_s`` and ``stall_max_s``.
         serving_nodes_min: The number of nodes that must serve calls again after healing, if
             that is fewer than before the first fault by design.  For example, a failed primary may
             stay fenced until an operator comes.

@@ -158,6 +158,7 @@ def _make_driver(plan: LivePlan, system: System, streams: RandomStreams) -> Driv
         plan.workload,
         plan.schedule,
         recovery_max=Nanos(round(recovery_timeout_s(system) * 1e9)),
+        start_max_ns=round(system.start_timeout_s * 1e9),
         workload_rng=streams.get("workload"),
         first_read=plan.workload.first_read,
         grace_ms=system.clients.grace_ms,
@@ -292,14 +293,16 @@ async def _await_first_settling(
         UserCodeFailed: The user's code is wrong.
         EnvironmentFailure: The system did not settle in time.
     """
-    timeout_s = recovery_timeout_s(live_system.guarded.system)
+    # A short limit for the recovery says nothing about how long the first start may take.
+    system = live_system.guarded.system
+    timeout_s = max(recovery_timeout_s(system), system.start_timeout_s)
     reason = (await live_system.settle(timeout_s)).reason
     await live_system.polling.catch_up()  # The first fault may aim at the leader.
     live_system.guarded.raise_user_error()
     if reason is not None and options.bug is None:  # A planted bug may well be the reason.
         raise EnvironmentFailure(
             f"the system was not ready for the test within {timeout_s:g} s of its start"
-            f" (recovery_timeout_s), so nothing was tested:"
+            f" (start_timeout_s or recovery_timeout_s), so nothing was tested:"
             f" {live_system.with_no_leader_hint(reason)}; see the logs in {run.nodes}"
         )
 

@@ -30,6 +30,7 @@ from hearsay.options.parsing import parse_options
 from hearsay.options.user_objects import UserObjects
 from hearsay.planning.defaults import with_defaults
 from hearsay.planning.system_file import load_system
+from hearsay.system_under_test.interface.definition import recovery_timeout_s
 from hearsay.worlds.live.plan import live_options, resolve
 
 
@@ -262,3 +263,22 @@ def test_a_system_gives_the_defaults_of_its_runs(
     options = live_options(1, parse_options(with_defaults({"system": "mariadb", **typed})))
     assert (options.workload, options.nodes) == (workload, nodes)
     assert f"--workload {workload} --system {options.system} --nodes {nodes}" in options.command()
+
+
+@pytest.mark.parametrize(
+    ("members", "limit_s"),
+    [
+        ({}, 60),
+        ({"start_timeout_s": 90}, 90),
+        ({"stall_max_s": 80}, 80),
+        ({"recovery_timeout_s": 3, "stall_max_s": 80}, 3),
+        ({"recovery_timeout_s": 60.0, "start_timeout_s": 90}, 60),
+    ],
+)
+def test_only_the_default_limit_for_recovery_follows_the_other_limits(
+    members: dict[str, float], limit_s: float
+) -> None:
+    assert recovery_timeout_s(system(**members)) == limit_s
+    on_instance = Base()
+    vars(on_instance).update(members)
+    assert recovery_timeout_s(on_instance) == limit_s

@@ -32,7 +32,6 @@ from hearsay.system_under_test.nodes.user_code.guarded import GuardedSystem
 from hearsay.system_under_test.programs.processes import tree
 from hearsay.system_under_test.programs.processes.errors import ProcessControlError, ProcessFailed
 from hearsay.workloads.generators.base import Stagger
-from hearsay.worlds.live import run as live
 from hearsay.worlds.live.system import LiveSystem
 from tests.listeners import begin_run
 from tests.processes import TIMEOUT_S
@@ -214,14 +213,13 @@ def test_a_process_that_survives_its_kill_ends_the_run(
 
 
 @pytest.mark.deep
-def test_a_system_that_never_settles_at_its_start_is_not_checked(
-    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
-) -> None:
+def test_a_system_that_never_settles_at_its_start_is_not_checked(tmp_path: Path) -> None:
     class Leaderless(Idle):
+        start_timeout_s = recovery_timeout_s = 2
+
         def unsettled(self, nodes: Sequence[Node]) -> str:
             return f"{nodes[0].name} knows no leader"
 
-    monkeypatch.setattr(live, "recovery_timeout_s", lambda _: 0)
     message, code = failure_of(tmp_path, Leaderless())
     assert code == 4
     assert "nothing was tested: n0 knows no leader" in message
