@@ -22,6 +22,7 @@ from hearsay.nemesis.faults.fault import Fault, HealAll, kind_of
 from hearsay.nemesis.faults.target import TARGETS_BY_NAME, Role
 from hearsay.nemesis.kinds.kinds import (
     FAULT_KINDS,
+    ONLY_IF_NAMED,
     SAMPLE_NODES,
     FaultKind,
     FaultTemplate,
@@ -139,7 +140,8 @@ class Catalogue:
 
     def distinct_kinds(self) -> list[str]:
         """Return the kinds, and the variants that they do not include, such as "kill:loop"."""
-        return [kind for kind in self.kinds if not is_usual_variant(kind)]
+        kinds = (kind for kind in self.kinds if kind not in ONLY_IF_NAMED)
+        return [kind for kind in kinds if not is_usual_variant(kind)]
 
     def supported(
         self, nodes: Sequence[NodeId] = SAMPLE_NODES

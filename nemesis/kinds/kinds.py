@@ -199,8 +199,8 @@ def variants_of(kind: str) -> list[str]:
 
 
 def with_variants(name: str) -> list[str]:
-    """Return ``name`` and, if it is a stock kind, its variants."""
-    return [name, *variants_of(name)]
+    """Return ``name`` and, if it is a stock kind, the variants that may be chosen for it."""
+    return [name, *(variant for variant in variants_of(name) if variant not in ONLY_IF_NAMED)]
 
 
 @cache
@@ -538,17 +538,18 @@ FAULT_KINDS: Final[Mapping[str, FaultKind]] = {
     ),
     "damage:wipe": FaultKind("a node loses all its data", fixed_templates(WipeDisk(AnyNode()))),
     "clock": FaultKind(
-        "clocks are set forward or back, or run far too fast or slow",
+        "clocks are set forward or back",
         fixed_templates(
             ClockBump(Leader(), 10 * SECOND),
             ClockBump(AnyNode(), -2 * SECOND),
             ClockBump(AnyNode(), 500 * MS),
-            ClockRate(Leader(), ppm=-400_000),
-            ClockRate(AnyNode(), ppm=1_000_000),
         ),
     ),
     "clock:bump": FaultKind("wall clocks are set forward or back, and run on from there"),
-    "clock:rate": FaultKind("clocks run far too fast or slow"),
+    "clock:rate": FaultKind(
+        "clocks run far too fast or slow, which may rightly break leases",
+        fixed_templates(ClockRate(Leader(), ppm=-400_000), ClockRate(AnyNode(), ppm=1_000_000)),
+    ),
     "clock:strobe": FaultKind(
         "wall clocks jump forward and back all the time",
         fixed_templates(
@@ -598,5 +599,8 @@ FAULT_KINDS: Final[Mapping[str, FaultKind]] = {
     "upgrade:back": FaultKind("one node or all are upgraded, and then go back", _rollbacks),
 }
 """Every kind, followed by its variants."""
+
+ONLY_IF_NAMED: Final = ("clock:rate",)
+"""A correct system need not survive these: no node can notice that its lease ends too late."""
 
 KINDS: Final = tuple(name for name in FAULT_KINDS if ":" not in name)

@@ -16,8 +16,10 @@ from hearsay.nemesis.faults.upgrade import Upgrade
 from hearsay.nemesis.kinds.catalogue import Catalogue
 from hearsay.nemesis.kinds.kinds import (
     FAULT_KINDS,
+    SAMPLE_NODES,
     FaultKind,
     fixed_templates,
+    templates_of,
 )
 from hearsay.nemesis.links.conditions import ByteCondition
 
@@ -64,8 +66,22 @@ A simulated clock never goes back: it stands still until the true time has caugh
 skew of an hour would thus stop the node's timers for the rest of the run.
 """
 
+_ANY_WRONG_CLOCK: Final = FaultKind(
+    "clocks are set forward or back, or run far too fast or slow",
+    fixed_templates(
+        *templates_of("clock", SAMPLE_NODES, FAULT_KINDS),
+        *templates_of("clock:rate", SAMPLE_NODES, FAULT_KINDS),
+    ),
+)
+"""Replaces the stock kind.  A simulated node has one clock, so a jump breaks its leases, too."""
+
 SIMULATOR_CATALOGUE: Final = Catalogue(
-    kinds={**FAULT_KINDS, "crash": CRASHES_AT_STEPS, "clock:skew": _SMALL_SKEWS},
+    kinds={
+        **FAULT_KINDS,
+        "crash": CRASHES_AT_STEPS,
+        "clock": _ANY_WRONG_CLOCK,
+        "clock:skew": _SMALL_SKEWS,
+    },
     unsupported_reason=_why_not_simulated,
 )
 """The stock faults that the simulator injects."""

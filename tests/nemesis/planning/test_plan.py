@@ -186,7 +186,7 @@ def test_a_kind_alone_chooses_among_its_usual_variants() -> None:
         "power": "",
         "disk": "full slow read-only fail-sync",
         "damage": "flip-bit zero-block truncate restore wipe",
-        "clock": "bump rate",
+        "clock": "bump",
         "membership": "remove transfer",
         "upgrade": "forward",
     }
