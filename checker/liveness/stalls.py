@@ -483,12 +483,6 @@ class StallChecker:
             " it is recovery_timeout_s); if no other node is meant to take over, declare"
             " automatic_failover = False"
         )
-        # Nobody knows how much faster the system would have been with enough CPU, so the stall
-        # stands.  But the reader should repeat such a run before looking for a bug.
-        notes = (event for event in self._cluster_events if isinstance(event, Note))
-        if starved := next((note.text for note in notes if note.topic == "starved"), ""):
-            hint = f"{starved}; {hint}"
-
         return Anomaly(
             "stall",
             f"{stall}, although {self._describe_health(state)};"

@@ -104,7 +104,7 @@ def coverage_warnings(
     # A test program runs for long, so it rarely keeps up with the rate, and may meet a later fault.
     runs_programs = bool(calls) and is_call_of(RunProgram, calls[0].call)
     pace_warnings = (
-        [] if runs_programs else _pace_warnings(options, notes, fault_free_calls, fault_free_s)
+        [] if runs_programs else _pace_warnings(options, events, fault_free_calls, fault_free_s)
     )
 
     return [
@@ -124,7 +124,10 @@ def coverage_warnings(
 
 
 def _pace_warnings(
-    options: RunOptions, notes: Sequence[Note], fault_free_calls: Sequence[Op], fault_free_s: float
+    options: RunOptions,
+    events: Sequence[Event],
+    fault_free_calls: Sequence[Op],
+    fault_free_s: float,
 ) -> list[RunWarning]:
     """Warn if calls were slow or got no answer although no fault was active."""
     warnings = [
@@ -133,7 +136,11 @@ def _pace_warnings(
     ]
     # If the machine lacked CPU, the advice in these warnings would mislead.  A run that kept its
     # pace has had enough CPU, so it gets no warning about that.
-    starved = [note.text for note in notes if note.topic == "starved"]
+    starved = [
+        event.description
+        for event in events
+        if type(event) is Interference and event.kind is InterferenceKind.STARVATION
+    ]
     if warnings and starved:
         problem = "calls were slow or got no answer while no fault was active"
         return WarningKind.STARVED.of([f"{problem}: {starved[0]}"])
@@ -208,7 +215,7 @@ def _missed_rate(options: RunOptions, call_count: int, seconds: float) -> Iterat
         yield (
             "while no fault was active, the clients made only"
             f" {call_count / seconds:,.0f} calls a second instead of {options.rate_hz:,.0f};"
-            " that rate needs more clients, or faster answers"
+            " that rate needs more clients, faster answers or more CPU"
         )
 
 

@@ -46,15 +46,3 @@ def idle_seconds() -> float:
 def throttled_seconds() -> float:
     """Return the length of all periods in which a cgroup of this process has used up its quota."""
     return sum(quota.throttled_s for quota in cpu_quotas())
-
-
-def run_queue_seconds(thread: Path = Path("/proc/thread-self")) -> float:
-    """Return the time for which a thread has waited for a core; 0 if the kernel does not say.
-
-    ``thread`` is its folder in /proc.
-    """
-    try:
-        # The first two fields are the nanoseconds spent running, and waiting to run.
-        return int((thread / "schedstat").read_text().split()[1]) / 1e9
-    except OSError:
-        return 0.0

@@ -156,8 +156,8 @@ class System:
             nodes begin with the first, ``--faults upgrade`` moves them on, and ``command`` must
             start ``node.version``.
         allows_downgrade: True if a node may go back to the previous version, with its data.
-        start_timeout_s: The seconds that a node may take to listen.  Before the run, it may then
-            take twice as long to get ready.
+        start_timeout_s: The seconds that a node may take to get ready.  Unless you declare
+            it, the first start may take longer, and a restart twice as long as that did.
         stop_timeout_s: The seconds that a node may take to end after SIGTERM; then it is killed.
         stall_max_s: The seconds within which the system must serve reads and writes, while a
             majority of the nodes of each role is healthy and connected.  A longer stall is a
@@ -288,10 +288,9 @@ class System:
     def ready(self, node: Node) -> object:
         """Check that ``node`` serves; if not, raise any error of your driver or return ``False``.
 
-        Hearsay asks repeatedly until every node is ready, before the run begins and after all
-        faults are healed.  Unless you override it, a node is ready when its first port accepts
-        connections or, on a host, datagrams.  If you do, it alone decides: a standby need not
-        listen.
+        Hearsay asks repeatedly after each start of the node, and after all faults are healed.
+        Unless you override it, a node is ready when its first port accepts connections or, on a
+        host, datagrams.  If you do, it alone decides: a standby need not listen.
         """
         del node
         return True
@@ -482,6 +481,12 @@ def overrides(system: System, method: str) -> bool:
     own = getattr(type(system), method, None)
     is_method = callable(own)  # A user's option may be called "log", too.
     return isinstance(system, base) and is_method and own is not vars(base)[method]
+
+
+def declares(system: System, attribute: str) -> bool:
+    """Return whether ``system`` gives an attribute of ``System`` a value, even the default one."""
+    owners = (system, *(base for base in type(system).__mro__ if base is not System))
+    return any(attribute in vars(owner) for owner in owners)
 
 
 def knows_leader(system: System) -> bool:

@@ -34,7 +34,7 @@ from hearsay.base.wall_clock import loop_deadline, pause
 from hearsay.histories.cluster.log_lines import decode_log, normalize_line
 from hearsay.histories.formats.traces import RESTART_MARKER
 from hearsay.system_under_test.interface.node_handle import LOG_FILE, Node
-from hearsay.system_under_test.interface.system import overrides
+from hearsay.system_under_test.interface.system import declares, overrides
 from hearsay.system_under_test.nodes import launcher
 from hearsay.system_under_test.nodes.failed_starts import RESTART_PAUSE_S, FailedStarts
 from hearsay.system_under_test.nodes.hooks import NodeHooks
@@ -83,10 +83,6 @@ HANG_UP_TIMEOUT_S: Final = 1.0
 DEGRADED_START_WAIT_S: Final = 5.0
 """The seconds to wait for a restart while another node is down; it then goes on by itself."""
 
-RECOVERY_MAX_S: Final = 10.0
-"""The time, in seconds, to wait for the node of a one-node system to be ready after a restart."""
-
-
 _FAILURES_UNTIL_STUCK: Final = 2
 """The first further failure may be of a start from before the others were ready; not the second."""
 
@@ -123,6 +119,8 @@ class _Member:
     process: ChildProcess | None = None
     first_command: Command | None = None
     start_task: asyncio.Task[None] | None = None
+    ready_task: asyncio.Task[None] | None = None
+    """Follows ``start_task`` after a restart, and asks ``System.ready`` until that holds."""
     launched_s: float = 0.0
     """When its latest process was launched, by the clock of the event loop."""
     failed_starts: FailedStarts | None = None
@@ -149,6 +147,10 @@ class _Member:
     def is_active(self) -> bool:
         return self.running and self.state in (State.STARTING, State.SERVING)
 
+    @property
+    def is_starting(self) -> bool:
+        return _is_pending(self.start_task) or (self.running and _is_pending(self.ready_task))
+
     def transition(self, change: _Change) -> None:
         self.state = _TRANSITIONS[self.state].get(change, self.state)
 
@@ -162,15 +164,15 @@ class Nodes:
         start, which waits for it; or restart, which does not
           _run_start_task, with the hooks around these two:
             launch          the node runs and listens
-            admit_clients   it serves
+            admit_clients   it serves, but after a restart it counts as starting until it is ready
           if that fails: _retry_start, or else _fail_start
 
     Attributes:
         start_blockers: The reasons for which nodes must not be started.
         skip_start_wait: While it is set, ``start`` returns at once, and the nodes go on starting.
             So a fault that an event has triggered can hit a node while it starts.
-        restart_timeout_min_s: The least time limit for coming back after a fault; it is twice as
-            long as the first start took.
+        restart_timeout_min_s: Twice as long as the first start took.  A restart may take this long,
+            unless the system declares ``start_timeout_s``.
         has_started_once: True once the first start is over, which is before ``System.setup`` runs.
     """
 
@@ -407,11 +409,8 @@ class Nodes:
         return [NodeId(name) for name, member in self._members.items() if member.has_died]
 
     def starting(self) -> Collection[NodeId]:
-        return [
-            NodeId(name)
-            for name, member in self._members.items()
-            if member.start_task and not member.start_task.done()
-        ]
+        """Return the nodes that are not ready yet after their start, and still have time."""
+        return [NodeId(name) for name, member in self._members.items() if member.is_starting]
 
     def root_pids(self) -> dict[str, int]:
         """Map each running node that Hearsay started to the ID of its top-level process."""
@@ -477,7 +476,8 @@ class Nodes:
             self.guarded.raise_user_error()
             if expired():
                 message = f"{node} was not ready within {timeout_s:g} s: {problem}"
-                raise NotReady(message + self._log_hint(node))
+                advice = "; if it needs longer, raise start_timeout_s"
+                raise NotReady(message + advice + self._log_hint(node))
             await pause(POLL_INTERVAL_S)
 
     async def _is_listening(self, node: NodeId) -> bool:
@@ -663,10 +663,9 @@ class Nodes:
         # node meanwhile.
         await asyncio.gather(*(start for start in starts if start.done() and not start.cancelled()))
 
-        # If clients are blocked until the node is ready, its start has already waited for that.
-        is_single_restart = self.has_started_once and len(self._members) == 1
-        if is_single_restart and not self._blocks_clients_until_ready:
-            await self._wait_unless_skipped(self._await_recovery(*startable))
+        member, *others = self._members.values()
+        if not others and member.ready_task is not None:
+            await self._wait_unless_skipped(asyncio.wait([member.ready_task]))
 
     def restart(self, node: NodeId) -> bool:
         """Start ``node`` unless it is blocked or the run is over; return whether it starts."""
@@ -695,9 +694,15 @@ class Nodes:
             return
         await wait_first(waiting, self.skip_start_wait.wait())
 
-    async def _await_recovery(self, node: NodeId) -> None:
-        expired = loop_deadline(RECOVERY_MAX_S)
-        while self.is_running(node) and await self.not_ready_reason(node) and not expired():
+    async def _await_ready_again(self, member: _Member) -> None:
+        """Wait until a restarted node is ready or gone, or until its time for a start is up."""
+        node, loop = NodeId(member.node.name), asyncio.get_running_loop()
+        began_s = member.launched_s
+        while member.running and loop.time() - began_s < self._start_timeout_s():
+            if not member.is_active:
+                began_s = loop.time()  # A pause must not use up the time that the node needs.
+            elif await self.not_ready_reason(node) is None:
+                return
             await pause(POLL_INTERVAL_S)
 
     def _bootstrap_after_outage(self) -> None:
@@ -719,7 +724,7 @@ class Nodes:
             is_restart = self.has_started_once and not self.is_running(node)
             await self.launch(node)
             if is_restart and self._blocks_clients_until_ready and len(self._members) == 1:
-                await self._await_recovery(node)
+                await self._await_ready_again(self._members[node])
             self.admit_clients(node)
 
         if self._bootstrap is not None:
@@ -790,7 +795,10 @@ class Nodes:
         )
 
     def _start_timeout_s(self) -> float:
-        return max(self.guarded.system.start_timeout_s, self.restart_timeout_min_s)
+        system = self.guarded.system
+        if declares(system, "start_timeout_s"):
+            return system.start_timeout_s
+        return max(system.start_timeout_s, self.restart_timeout_min_s)
 
     async def launch(self, node: NodeId) -> None:
         """Make ``node`` run and listen, but keep clients away; raise ``ProcessFailed`` if not."""
@@ -863,8 +871,17 @@ class Nodes:
         member.cut_short_version = None
 
     def admit_clients(self, node: NodeId) -> None:
+        """Let clients call a node that listens, since its answers must be right even now."""
         member = self._members[node]
+        is_restart = self.has_started_once and not self.is_serving(node)
         member.transition("serve")
+        if is_restart and overrides(self.guarded.system, "ready"):
+            if member.ready_task is not None:
+                member.ready_task.cancel()  # It may still wait for an answer of the last process.
+            member.ready_task = asyncio.create_task(self._await_ready_again(member))
+            member.ready_task.add_done_callback(lambda _: self._report_starting())
+            member.ready_task.add_done_callback(_report_error)
+
         if self._channel.is_running:
             member.failed_starts = None  # During the run, any later exit begins a new series.
         elif member.failed_starts is not None:
@@ -972,11 +989,17 @@ class Nodes:
         return f"; see {log}" if log.exists() else ""
 
 
+def _is_pending(task: asyncio.Task[None] | None) -> bool:
+    return task is not None and not task.done()
+
+
 async def _cancel_start(member: _Member) -> None:
-    if (start := member.start_task) is not None:
-        member.start_task = None
-        start.cancel()
-        await asyncio.wait([start])
+    tasks = [task for task in (member.start_task, member.ready_task) if task is not None]
+    member.start_task = member.ready_task = None
+    for task in tasks:
+        task.cancel()
+    if tasks:
+        await asyncio.wait(tasks)
 
 
 def _report_error(start: asyncio.Task[None]) -> None:

@@ -50,7 +50,6 @@ from hearsay.workloads.shapes import shapes_of
 from hearsay.worlds.live.executor import LiveRun
 from hearsay.worlds.live.monitors.observer import Observer
 from hearsay.worlds.live.monitors.online_check import StopOnViolation, monitor_for
-from hearsay.worlds.live.monitors.starvation import StarvationMeter
 from hearsay.worlds.live.plan import LivePlan
 from hearsay.worlds.live.short_directory import short_directory
 from hearsay.worlds.live.system import LiveSystem
@@ -203,7 +202,7 @@ def _open_journal(
         _journaling_state(plan.workload, journal, clock),
         _journaling_user_error(driver, live_system, journal, clock),
         _journaling_last_assertions(live_system, journal, clock),
-        _journaling_starvation(journal, clock),
+        _explaining_starvation(live_system, clock),
     ):
         notes = describe_omitted_faults(plan.options, plan.catalogue)
         journal.write(*(Note(time=Nanos(0), text=line) for line in notes))
@@ -236,17 +235,14 @@ def _journaling_last_assertions(
 
 
 @contextmanager
-def _journaling_starvation(journal: JournalWriter, clock: RunClock) -> Iterator[None]:
-    """Journal a lack of CPU, or add it to the error of a system that was not ready in time."""
-    meter = StarvationMeter()
+def _explaining_starvation(live_system: LiveSystem, clock: RunClock) -> Iterator[None]:
+    """Add a lack of CPU to the error of a system that was not ready in time."""
     try:
         yield
     except (NotReady, EnvironmentFailure) as error:
-        if text := meter.describe():
-            raise EnvironmentFailure(f"{error}; {text}") from error
+        if starvation := live_system.starvation.check(clock.now()):
+            raise EnvironmentFailure(f"{error}; {starvation.description}") from error
         raise
-    if text := meter.describe():
-        journal.write(Note(time=clock.now(), text=text, topic="starved"))
 
 
 @contextmanager

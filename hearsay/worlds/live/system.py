@@ -12,6 +12,7 @@ from pathlib import Path
 from typing import Any, Final, Self
 
 from hearsay.base.names import NodeId
+from hearsay.base.operating_system import cpu_count
 from hearsay.base.tasks import spawn, wait_all
 from hearsay.base.units import SECOND, Nanos
 from hearsay.base.wall_clock import RunClock, monotonic_ns, pause
@@ -40,7 +41,13 @@ from hearsay.system_under_test.interface.addresses import fixed_addresses, uses_
 from hearsay.system_under_test.interface.definition import nodes_by_role
 from hearsay.system_under_test.interface.maelstrom_network import MaelstromNetwork
 from hearsay.system_under_test.interface.node_handle import LOG_FILE
-from hearsay.system_under_test.interface.system import Settling, System, knows_leader, overrides
+from hearsay.system_under_test.interface.system import (
+    Settling,
+    System,
+    declares,
+    knows_leader,
+    overrides,
+)
 from hearsay.system_under_test.nodes.hooks import NodeHooks
 from hearsay.system_under_test.nodes.logs import AlarmScanner, LogFollower
 from hearsay.system_under_test.nodes.nodes import Nodes
@@ -52,9 +59,10 @@ from hearsay.system_under_test.nodes.user_code.threads import logging_to
 from hearsay.system_under_test.programs.hosts.host import HARNESS
 from hearsay.system_under_test.programs.images.image import Image
 from hearsay.system_under_test.programs.processes.errors import HarnessInterference, ProcessFailed
+from hearsay.system_under_test.programs.processes.tree import cpu_uses
 from hearsay.workloads.client_options import Contact
 from hearsay.workloads.shapes import Answers
-from hearsay.worlds.live.monitors.starvation import StarvedNodes
+from hearsay.worlds.live.monitors.starvation import Starvation
 from hearsay.worlds.live.monitors.trigger_events import TriggerEventWatcher
 from hearsay.worlds.live.routing import ClientRouter, effective_routing
 from hearsay.worlds.live.settler import Settler
@@ -64,7 +72,8 @@ WATCH_INTERVAL_S: Final = 0.25
 """The seconds between two checks of which node leads, and of the nodes' logs and sockets."""
 
 RESTART_TIMEOUT_FACTOR: Final = 2
-"""A restart or a recovery may always take this many times as long as the first start did."""
+"""Without a declared limit, the first start may take this many times the default one, and a restart
+this many times as long as the first start did."""
 
 
 class LiveSystem:
@@ -174,7 +183,7 @@ class LiveSystem:
         self.events: Final = TriggerEventWatcher(
             directory, self.logs, self.nodes.leader, self.nodes.is_running
         )
-        self._starved_nodes = StarvedNodes()
+        self.starvation: Final = Starvation(cpu_count())
         self._alarms = AlarmScanner(self.logs, system.logs.alarms)
         self._make_injectors(faults, rng, time_scale)
         self._targeted_resources = {resource_of(kind_of(fault)) for fault in faults}
@@ -277,6 +286,7 @@ class LiveSystem:
         try:
             self._logging.enter_context(logging_to(self._directory / "drivers.log"))
             self.guarded.open()
+            self._poll_periodically(self._sample_cpu)
             await self._start_cluster()
             await self.nodes.run_setup()
             await self._await_self_restarting_nodes(is_setup_due=False)
@@ -332,7 +342,10 @@ class LiveSystem:
             reason = await self.nodes.not_ready_reason(node)
             return reason and self.with_no_leader_hint(reason)
 
-        ready_max_s = 2 * self.guarded.system.start_timeout_s
+        system = self.guarded.system
+        ready_max_s = system.start_timeout_s
+        if not declares(system, "start_timeout_s"):
+            ready_max_s *= RESTART_TIMEOUT_FACTOR
         await wait_all(
             self.nodes.wait_for(name, not_ready_reason, ready_max_s) for name in self.names
         )
@@ -454,7 +467,7 @@ class LiveSystem:
             since, until = Nanos(max(0, now - SECOND)), Nanos(now + SECOND)
             kind = InterferenceKind.OVERLOAD
             yield Interference(time=now, kind=kind, since=since, until=until, description=text)
-        if starvation := self._starved_nodes.check(self.nodes.root_pids(), now):
+        if starvation := self.starvation.check(now):
             yield starvation
         yield from self.newly_full_disk(now)
 
@@ -514,6 +527,9 @@ class LiveSystem:
                 await pause(WATCH_INTERVAL_S)
 
         self._watch_tasks.append(spawn(watch()))
+
+    async def _sample_cpu(self) -> None:
+        self.starvation.record(cpu_uses(self.nodes.root_pids()), self._clock.now())
 
     def usage_notes(self) -> Iterator[Note]:
         """Yield a note on each kind of planned faults that the nodes evaded, and a summary."""

@@ -373,14 +373,6 @@ def test_a_stall_proves_nothing_if_hearsay_slowed_a_node_down_meanwhile(
     assert isinstance(verdict_of(journal([overload], all_refuse)), verdict)
 
 
-@pytest.mark.parametrize("is_starved", [False, True])
-def test_a_stall_stands_in_a_run_that_lacked_cpu_but_its_hint_says_so(*, is_starved: bool) -> None:
-    notes = [Note(time=at(15), text="no CPU", topic="starved")] if is_starved else []
-    verdict = verdict_of(journal(notes, all_refuse))
-    assert isinstance(verdict, Invalid)
-    assert verdict.anomalies[0].hint.startswith("no CPU; ") == is_starved
-
-
 def test_a_run_is_never_checked_again_after_damage() -> None:
     faults = [*fault("damage:wipe", "n0", span=(0.5, 1)), *fault("kill", "n0", number=1)]
     assert longest_s(journal(faults, all_refuse)) == 0

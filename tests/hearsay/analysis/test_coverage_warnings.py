@@ -258,7 +258,8 @@ def test_unknown_outcomes_in_the_main_phase_count_from_five_calls_and_five_per_c
 
 
 def test_a_lack_of_cpu_is_mentioned_only_instead_of_a_missed_pace() -> None:
-    history, starved = History(()), [Note(time=Nanos(1), text="no CPU", topic="starved")]
+    history, now, kind = History(()), Nanos(1), InterferenceKind.STARVATION
+    starved = [Interference(time=now, kind=kind, since=now, until=now, description="no CPU")]
     assert texts_of(WarningKind.STARVED, history, starved) == []
     assert texts_of(WarningKind.MISSED_RATE, history, starved, rate_hz=100) == []
     assert texts_of(WarningKind.STARVED, history, starved, rate_hz=100) == [

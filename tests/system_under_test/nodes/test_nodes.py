@@ -296,7 +296,7 @@ async def test_a_slow_first_start_extends_the_limits_after_faults(
     monkeypatch.setattr(Bootstrapped, "ready", take_an_hour)
     async with LiveSystem(own, 1, tmp_path, random.Random(1), clock=clock) as system:
         assert system.nodes.restart_timeout_min_s >= 2 * 3600
-        own.start_timeout_s = 1e-9
+        monkeypatch.setattr(System, "start_timeout_s", 1e-9)
         await system.nodes.kill(*system.names)
         await system.nodes.start(*system.names)
         own.asked.clear()

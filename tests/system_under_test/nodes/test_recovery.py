@@ -13,7 +13,6 @@ import pytest
 from hearsay import Client, Node, Replicated, System
 from hearsay.nemesis.faults.process import Kill
 from hearsay.nemesis.faults.target import All
-from hearsay.system_under_test.nodes import nodes
 from hearsay.system_under_test.programs.processes.errors import ProcessFailed
 from hearsay.worlds.live.system import LiveSystem
 
@@ -56,15 +55,14 @@ async def test_a_restart_is_over_when_the_node_is_ready(tmp_path: Path) -> None:
 
 
 @pytest.mark.deep
-async def test_a_node_that_never_recovers_does_not_stop_the_run(
-    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
-) -> None:
-    monkeypatch.setattr(nodes, "RECOVERY_MAX_S", 0)
+async def test_a_node_that_never_recovers_does_not_stop_the_run(tmp_path: Path) -> None:
     recovering = Recovering()
     async with LiveSystem(recovering, 1, tmp_path, random.Random(1)) as system:
         (node,) = system.names
         await system.nodes.kill(node)
         recovering.refusals_left = 1_000_000
+        await system.nodes.launch(node)
+        recovering.start_timeout_s = 0
         await system.nodes.start(node)
         assert recovering.refusals_left > 0
 

@@ -1,102 +1,85 @@
-"""Tell whether a live run is starved of CPU, which makes any system and any client look slow."""
+"""Tell whether a node is starved of CPU, which makes any system look slow.  No I/O."""
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
-from typing import Final
+from collections import defaultdict, deque
+from collections.abc import Mapping
+from statistics import fmean
+from typing import Final, NamedTuple
 
-from hearsay.base.operating_system import run_queue_seconds, throttled_seconds
 from hearsay.base.units import SECOND, Nanos
-from hearsay.base.wall_clock import monotonic_seconds
 from hearsay.histories.cluster.event import Interference, InterferenceKind
-from hearsay.system_under_test.programs.processes.tree import list_trees, queued_seconds
+from hearsay.system_under_test.programs.processes.tree import CpuUse
 
-_STARVED_SHARE_MIN: Final = 1 / 3
-_STARVED_MIN_S: Final = 3.0
-"""The start of the nodes alone may use up all cores for a few seconds.  Both values are guesses."""
-
-_SPAN_MIN_NS: Final = 5 * SECOND
-"""A node is watched for at least this long, so that a restart alone does not count; a guess."""
-_REMEDY: Final = "give it more CPU, or lower --jobs in a campaign"
+SPAN_NS: Final = 4 * SECOND
+LACK_MAX_CORES: Final = 1 / 3
+"""A node is starved if it gets this much less than it wants, over that span.  Both are guesses."""
 
 
-class StarvationMeter:
-    """Measures for how long the calling thread, or its cgroup, has to wait for a core."""
+class _Sample(NamedTuple):
+    """A node wanted ``wanted_cores`` at ``until``, and has computed ``got_s`` from ``since`` on."""
 
-    def __init__(self) -> None:
-        self._began_s = monotonic_seconds()
-        self._throttled_s = throttled_seconds()
-        self._queued_s = run_queue_seconds()
-
-    def describe(self) -> str:
-        """Say that the run has been starved since this object was made, with the remedy; or ""."""
-        limit_s = max(_STARVED_MIN_S, _STARVED_SHARE_MIN * (monotonic_seconds() - self._began_s))
-        if throttled_seconds() - self._throttled_s > limit_s:
-            cause = "its container or cgroup kept using up its quota"
-        elif run_queue_seconds() - self._queued_s > limit_s:
-            cause = "all cores were busy"
-        else:
-            return ""
-        return f"the run was starved of CPU, because {cause}; {_REMEDY}"
+    since: Nanos
+    until: Nanos
+    wanted_cores: int
+    got_s: float
 
 
-class StarvedNodes:
-    """Finds the times at which a node has spent most of its time waiting for a core.
+class Starvation:
+    """Compares the CPU that each node's processes want with what they get.
 
     Suppose that ten other programs share two cores with a correct cluster.  Its leader then misses
     its heartbeats, and the nodes may never settle.  A node that is blocked for good is different:
-    it waits for no core, however busy the machine is.
+    it wants no core, however busy the machine is.
+
+    The kernel's own count of the waits would not do, since it ends with each thread, and a server
+    may start one for each call.
+
+    Args:
+        cores: No node can get more than these, so it is not starved for wanting more.
     """
 
-    def __init__(self) -> None:
-        self._since = Nanos(0)
-        self._queued_s: dict[int, float] = {}
-        """For how long each thread had waited at the time ``_since``."""
-        self._starved: list[str] = []
-        """The nodes that were measured as starved at that time."""
+    def __init__(self, cores: int) -> None:
+        self._cores = cores
+        self._last_time = Nanos(0)
+        self._last_uses: Mapping[str, CpuUse] = {}
+        self._samples: defaultdict[str, deque[_Sample]] = defaultdict(deque)
 
-    def check(self, root_pids: Mapping[str, int], now: Nanos) -> Interference | None:
-        """Return the starvation of a node since the last check, if that was long enough ago."""
-        if now - self._since < _SPAN_MIN_NS:
-            return None
+    def record(self, uses: Mapping[str, CpuUse], now: Nanos) -> None:
+        """Note the present use of each running node; call this several times a second."""
+        for node in uses.keys() & self._last_uses.keys():
+            # The count falls if the node was restarted meanwhile.
+            got_s = max(0, uses[node].used_s - self._last_uses[node].used_s)
+            wanted = min(uses[node].runnable_threads, self._cores)
+            samples = self._samples[node]
+            samples.append(_Sample(self._last_time, now, wanted, got_s))
+            while samples[0].until < now - SPAN_NS:
+                samples.popleft()
+        self._last_time, self._last_uses = now, uses
 
-        trees = list_trees(root_pids.values())
-        since, before_s = self._since, self._queued_s
-        self._since, self._queued_s = now, {}
-        span_s = (now - since) / SECOND
-        # A node that was not ready in time is killed before that is reported, and its waits are
-        # gone with it.  If it was starved at the last check, we assume that it stayed so.
-        gone = [node for node in self._starved if node not in root_pids]
-        self._starved = []
-        for node, root in root_pids.items():
-            queued_s = queued_seconds(trees[root])
-            self._queued_s |= queued_s
-            waits_s = [total_s - before_s.get(thread, 0) for thread, total_s in queued_s.items()]
-            if _is_starved(waits_s, span_s):
-                self._starved.append(node)
+    def check(self, now: Nanos) -> Interference | None:
+        """Return the starvation of a node, if one has been starved lately."""
+        for node, samples in self._samples.items():
+            # A node that was not ready in time is killed before that is reported, so its last
+            # samples still count for a while.
+            since, until = samples[0].since, samples[-1].until
+            if until < now - SPAN_NS or until == since:
+                continue
 
-        starved = [*self._starved, *gone]
-        if not starved:
-            return None
-        # It concerns all nodes, since the others may depend on this one.  And it may go on until
-        # the next check.
-        return Interference(
-            time=now,
-            kind=InterferenceKind.STARVATION,
-            since=since,
-            until=Nanos(now + _SPAN_MIN_NS),
-            description=(
-                f"{starved[0]} was starved of CPU, and waited for a core for most of the time;"
-                f" unless a node spins, {_REMEDY}"
-            ),
-        )
-
-
-def _is_starved(waits_s: Sequence[float], span_s: float) -> bool:
-    """Return whether a node is starved whose threads have waited this long within ``span_s``."""
-    if max(waits_s, default=0) > span_s / 2:
-        return True
-    # The threads of a busy server share the waiting, so their times are added up.  That limit
-    # is higher, since a node's helper threads also wait side by side on a machine that is merely
-    # busy, and a real stall must be found there.
-    return sum(waits_s) > span_s
+            span_ns = until - since
+            wanted = fmean(sample.wanted_cores for sample in samples)
+            got = sum(sample.got_s for sample in samples) * SECOND / span_ns
+            # A node that has only just started has lacked nothing in the rest of the span.
+            if (wanted - got) * min(1, span_ns / SPAN_NS) > LACK_MAX_CORES:
+                # It concerns all nodes, since the others may depend on this one.  And their
+                # time-outs and elections may follow it.
+                return Interference(
+                    time=now,
+                    kind=InterferenceKind.STARVATION,
+                    since=since,
+                    until=Nanos(now + SPAN_NS),
+                    description=f"{node} was starved of CPU: it wanted {wanted:.1f} cores, and got"
+                    f" {got:.1f}; unless a node spins, give it more CPU, or lower --jobs in a"
+                    " campaign",
+                )
+        return None

@@ -17,7 +17,7 @@ from rich.console import Console
 
 from hearsay import Call, Failed, Node, Outcome, Read, Replicated, Status
 from hearsay.base.errors import EnvironmentFailure
-from hearsay.base.units import MS, SECOND
+from hearsay.base.units import MS, SECOND, Nanos
 from hearsay.base.user_errors import UserCodeFailed
 from hearsay.base.wall_clock import pause
 from hearsay.campaign.records import TaskResult
@@ -45,6 +45,9 @@ from hearsay.histories.cluster.observation import Down, Leading, LogSize, ProxyP
 from hearsay.histories.cluster.resources import Resource
 from hearsay.histories.journal.journal import read_observations
 from hearsay.nemesis.disks.disks import Disks
+from hearsay.nemesis.faults.process import Kill
+from hearsay.nemesis.faults.target import All
+from hearsay.nemesis.schedules.schedule import TimedFault
 from hearsay.nemesis.schedules.trigger import (
     BecomesLeader,
     ChangesFile,
@@ -264,37 +267,27 @@ def test_a_full_disk_is_never_the_systems_verdict(
     assert "choose another --store" in run.message
 
 
-@pytest.mark.parametrize("meter", ["", "throttled_seconds", "run_queue_seconds"])
+@pytest.mark.parametrize("is_starved", [False, True])
 def test_a_starved_run_does_not_blame_the_client(
-    virtual: VirtualCluster, monkeypatch: pytest.MonkeyPatch, meter: str
+    virtual: VirtualCluster, *, is_starved: bool
 ) -> None:
     class Slow(Store):
         async def answer(self, node: str, call: Call) -> Outcome:
             await pause(delays_s.pop() if delays_s else 0)
             return await super().answer(node, call)
 
-    delays_s = [1] * 6
-    if meter:
-        monkeypatch.setattr(
-            f"hearsay.worlds.live.monitors.starvation.{meter}", iter((0, 60)).__next__
-        )
-    text = " ".join(virtual.run(Slow, time=2).warnings)
-    assert ("--jobs" in text, "check your client" in text) == (bool(meter), not meter)
+    delays_s = [1] * 9
+    virtual.wanted_and_got_cores = (2 * is_starved, 0)
+    text = " ".join(virtual.run(Slow, time=3).warnings)
+    assert ("--jobs" in text, "check your client" in text) == (is_starved, not is_starved)
 
 
-@pytest.mark.parametrize(
-    ("waiting_shares", "exit_code"), [([0.0], 1), ([0.4, 0.4], 1), ([0.8], 3), ([0.4, 0.4, 0.4], 3)]
-)
+@pytest.mark.parametrize(("cores", "exit_code"), [((0, 0), 1), ((1, 0.9), 1), ((1, 0.4), 3)])
 @pytest.mark.parametrize("trouble", ["calls hang", "never settles"])
-def test_nodes_that_mostly_wait_for_a_core_are_not_blamed_for_being_slow(
-    virtual: VirtualCluster,
-    monkeypatch: pytest.MonkeyPatch,
-    trouble: str,
-    waiting_shares: list[float],
-    exit_code: int,
+def test_nodes_that_lack_cpu_are_not_blamed_for_being_slow(
+    virtual: VirtualCluster, trouble: str, cores: tuple[int, float], exit_code: int
 ) -> None:
     troubles: set[str] = set()
-    began_s: list[float] = []
 
     class Slow(Store):
         recovery_timeout_s = 12.0
@@ -308,30 +301,23 @@ def test_nodes_that_mostly_wait_for_a_core_are_not_blamed_for_being_slow(
             del nodes
             return "no node leads" if "never settles" in troubles else None
 
-    def queued_seconds(_: object) -> dict[int, float]:
-        elapsed_s = asyncio.get_running_loop().time() - began_s[0]
-        return {thread: share * elapsed_s for thread, share in enumerate(waiting_shares)}
-
-    monkeypatch.setattr("hearsay.worlds.live.monitors.starvation.queued_seconds", queued_seconds)
-    virtual.at(0, lambda: began_s.append(asyncio.get_running_loop().time()))
+    virtual.wanted_and_got_cores = cores
     virtual.at(0.9, lambda: troubles.add(trouble))
     run = virtual.run(Slow, rate=70)
     assert run.exit_code == exit_code
-    assert ("waited for a core" in run.message) == (exit_code == 3)
+    assert ("starved of CPU" in run.message) == (exit_code == 3)
 
 
-@pytest.mark.parametrize(("waiting_share", "is_blamed"), [(0.0, True), (0.9, False)])
+@pytest.mark.parametrize(("got_cores", "is_blamed"), [(1.0, True), (0.1, False)])
 @pytest.mark.parametrize("timeout_s", [7.0, 9.0, 10.5, 12.0, 15.5])
 def test_a_starved_node_is_not_blamed_for_a_late_start(
     virtual: VirtualCluster,
     monkeypatch: pytest.MonkeyPatch,
     timeout_s: float,
-    waiting_share: float,
+    got_cores: float,
     *,
     is_blamed: bool,
 ) -> None:
-    began_s: list[float] = []
-
     async def start_in_vain(process: FakeProcess, *_: str, **__: object) -> None:
         process.running = True
         process.on_start()
@@ -340,18 +326,40 @@ def test_a_starved_node_is_not_blamed_for_a_late_start(
         raise NotReady(f"{process.name} was not ready in time")
 
     def slow_down() -> None:
-        began_s.append(asyncio.get_running_loop().time())
+        virtual.wanted_and_got_cores = (1, got_cores)
         monkeypatch.setattr(FakeProcess, "start", start_in_vain)
 
-    def queued_seconds(_: object) -> dict[int, float]:
-        return {1: waiting_share * (asyncio.get_running_loop().time() - began_s[0])}
-
-    monkeypatch.setattr("hearsay.worlds.live.monitors.starvation.queued_seconds", queued_seconds)
     virtual.at(0, slow_down)
     virtual.at(0.9, partial(virtual.crash, "n0"))
     run = virtual.run(Store, nodes=1, rate=70)
     late = [anomaly for anomaly in run.anomalies if "not ready in time" in anomaly.explanation]
     assert bool(late) == is_blamed
+
+
+@pytest.mark.parametrize("nodes", [1, 3])
+@pytest.mark.parametrize(
+    ("says_so", "start_max_s", "exit_code"), [(True, 30, 0), (False, 30, 1), (True, 5, 1)]
+)
+def test_a_restarted_node_is_starting_until_it_is_ready_or_its_time_is_up(
+    virtual: VirtualCluster, nodes: int, start_max_s: int, exit_code: int, *, says_so: bool
+) -> None:
+    warm_at_ns = [0]
+
+    class WarmsUp(Store):
+        start_timeout_s, stall_max_s = start_max_s, 2.0
+
+        async def ready(self, node: Node) -> bool:
+            del node
+            return virtual.now_ns >= warm_at_ns[0] or not says_so
+
+        async def answer(self, node: str, call: Call) -> Outcome:
+            is_warm = virtual.now_ns >= warm_at_ns[0]
+            return await super().answer(node, call) if is_warm else Failed("warming up")
+
+    virtual.at(2.1, lambda: warm_at_ns.insert(0, virtual.now_ns + 13 * SECOND))
+    kill = TimedFault(at_ns=Nanos(2 * SECOND), duration_ns=Nanos(SECOND), fault=Kill(All()))
+    run = virtual.run(WarmsUp, kill, nodes=nodes, time=25, rate=10)
+    assert run.exit_code == exit_code, run.message
 
 
 @pytest.mark.parametrize("exempt", ["inner.example", "*"])
@@ -621,7 +629,7 @@ def test_a_start_that_fails_is_an_error_unless_hearsay_may_have_caused_it(
     if side_effect:
         assert "ours" in str(virtual.run(Unready).incomplete)
     else:
-        with pytest.raises(EnvironmentFailure, match="was not ready within 2 s"):
+        with pytest.raises(EnvironmentFailure, match="was not ready within 1 s"):
             virtual.run(Unready)
     assert not any(process.running for process in virtual.processes.values())
 

@@ -10,7 +10,7 @@ import asyncio
 import itertools
 import selectors
 import time
-from collections.abc import Callable
+from collections.abc import Callable, Iterable
 from dataclasses import dataclass
 from functools import partial
 from pathlib import Path
@@ -32,6 +32,7 @@ from hearsay.store.store import RunStore
 from hearsay.system_under_test.nodes.nodes import Nodes
 from hearsay.system_under_test.programs.processes.child import UnexpectedExit
 from hearsay.system_under_test.programs.processes.errors import ProcessFailed
+from hearsay.system_under_test.programs.processes.tree import CpuUse
 from hearsay.worlds.live.executor import LiveRun
 from hearsay.worlds.live.plan import LivePlan, live_options, resolve
 from hearsay.worlds.live.run import run_live
@@ -84,6 +85,9 @@ class VirtualCluster:
         self.now_ns = 1000 * SECOND
         self.processes: dict[str, FakeProcess] = {}
         self._actions: list[tuple[float, Callable[[], object]]] = []
+        self.wanted_and_got_cores = (0, 0.0)
+        """The CPU of each node; tests may change it at any time."""
+        self._used_s, self._sampled_ns = 0.0, self.now_ns
         cluster = self
 
         class SkippingSelector(selectors.DefaultSelector):
@@ -117,13 +121,18 @@ class VirtualCluster:
         for module in ("proxy_layer", "tcp"):
             listener = f"hearsay.nemesis.links.proxy.{module}.Listener"
             patch.setattr(listener, lambda *_: _NoListener(("127.0.0.1", next(ports))))
-        for meter in ("throttled_seconds", "run_queue_seconds"):
-            patch.setattr(f"hearsay.worlds.live.monitors.starvation.{meter}", lambda: 0)
+        patch.setattr("hearsay.worlds.live.system.cpu_uses", self._cpu_uses)
         # These only save time: fewer polls, no provenance, and no report.
         patch.setattr("hearsay.worlds.live.monitors.observer.POLL_INTERVAL_S", 0.1)
         patch.setattr("hearsay.store.provenance.git_commit", lambda: None)
         patch.setattr("hearsay.store.provenance._PACKAGES", ())
         patch.setattr("hearsay.worlds.make_run.analyze_run", partial(analyze_run, save=False))
+
+    def _cpu_uses(self, nodes: Iterable[str]) -> dict[str, CpuUse]:
+        wanted, got = self.wanted_and_got_cores
+        self._used_s += got * (self.now_ns - self._sampled_ns) / SECOND
+        self._sampled_ns = self.now_ns
+        return dict.fromkeys(nodes, CpuUse(wanted, self._used_s))
 
     def at(self, seconds: float, *actions: Callable[[], object]) -> None:
         """Call ``actions`` this long after the main phase of the next run has begun."""

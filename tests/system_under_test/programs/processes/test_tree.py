@@ -100,16 +100,30 @@ def test_a_process_that_is_not_ours_is_an_error_that_names_it() -> None:
         tree.send_signal([init], signal.SIGCONT)
 
 
-def test_threads_that_share_a_core_wait_for_it() -> None:
-    core = min(os.sched_getaffinity(0))
-    spin = f"import os\nos.sched_setaffinity(0, [{core}])\nos.fork()\nwhile True: pass"
-    with subprocess.Popen([sys.executable, "-S", "-c", spin]) as process:
+def test_the_use_of_cpu_counts_runnable_threads_and_children_that_have_ended() -> None:
+    script = """
+import os, sys, threading, time
+if not os.fork():
+    while time.process_time() < 0.1: pass
+    os._exit(0)
+os.wait()
+print(flush=True)
+sys.stdin.readline()
+os.fork()
+while True: pass
+"""
+    command = [sys.executable, "-S", "-c", script]
+    with subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE) as process:
+        assert process.stdin
+        assert process.stdout
         try:
-            is_over = deadline_after(60)
-            while True:
-                waits_s = tree.queued_seconds(tree.list_tree(process.pid)).values()
-                if len(waits_s) == 2 and min(waits_s) > 0.1:
-                    break
-                assert not is_over(), "no wait is reported"
+            process.stdout.readline()
+            assert tree.cpu_uses({"n0": process.pid})["n0"].used_s >= 0.08
+            for runnable_threads in (0, 2):
+                is_over = deadline_after(60)
+                while tree.cpu_uses({"n0": process.pid})["n0"].runnable_threads != runnable_threads:
+                    assert not is_over(), f"{runnable_threads} threads never want a core"
+                process.stdin.write(b"\n")
+                process.stdin.flush()
         finally:
             tree.kill(process.pid)

@@ -1,20 +1,41 @@
-"""A node that is killed while it is starved of CPU counts as starved until the next check."""
+"""A node is starved if it gets clearly less CPU than it wants."""
 
 from __future__ import annotations
 
 import pytest
 
 from hearsay.base.units import SECOND, Nanos
-from hearsay.worlds.live.monitors import starvation
+from hearsay.system_under_test.programs.processes.tree import CpuUse
+from hearsay.worlds.live.monitors.starvation import Starvation
 
 
-@pytest.mark.parametrize(("waited_s", "is_starved"), [(1.0, False), (4.5, True)])
-def test_a_node_that_is_gone_counts_as_it_was_last_measured(
-    monkeypatch: pytest.MonkeyPatch, waited_s: float, *, is_starved: bool
+def watched(threads: int, got_cores: float, seconds: float) -> Starvation:
+    starvation = Starvation(cores=2)
+    for tick in range(round(4 * seconds) + 1):
+        starvation.record({"n0": CpuUse(threads, got_cores * tick / 4)}, Nanos(tick * SECOND // 4))
+    return starvation
+
+
+@pytest.mark.parametrize(
+    ("threads", "got_cores", "seconds", "is_starved"),
+    [
+        pytest.param(0, 0, 10, False, id="blocked"),
+        pytest.param(1, 0.95, 10, False, id="spins on an idle machine"),
+        pytest.param(50, 1.9, 10, False, id="has all cores"),
+        pytest.param(1, 0.1, 1, False, id="only just started"),
+        pytest.param(1, 0.1, 2, True, id="hardly runs"),
+        pytest.param(1, 0.6, 10, True, id="mild lack"),
+        pytest.param(4, 1, 10, True, id="many threads share one core"),
+    ],
+)
+def test_what_a_node_wants_is_compared_with_what_it_gets(
+    threads: int, got_cores: float, seconds: int, *, is_starved: bool
 ) -> None:
-    monkeypatch.setattr(starvation, "queued_seconds", lambda _: {1: waited_s})
-    nodes = starvation.StarvedNodes()
+    assert bool(watched(threads, got_cores, seconds).check(Nanos(seconds * SECOND))) == is_starved
 
-    assert bool(nodes.check({"n0": 1}, Nanos(5 * SECOND))) == is_starved
-    assert bool(nodes.check({}, Nanos(11 * SECOND))) == is_starved
-    assert nodes.check({}, Nanos(17 * SECOND)) is None
+
+def test_a_node_that_is_gone_counts_for_a_while_as_it_was_last_measured() -> None:
+    starvation = watched(1, 0.1, 10)
+    starvation.record({}, Nanos(11 * SECOND))
+    assert starvation.check(Nanos(12 * SECOND))
+    assert starvation.check(Nanos(20 * SECOND)) is None
