@@ -21,17 +21,26 @@ from hearsay.histories.cluster.event import (
 REASONS_MAX: Final = 3
 """If no fault took effect, the verdict gives the reason for at most this many of them."""
 
+NAMED_FAULTS: Final = "named faults"
+"""The name of the verdict of ``check_named_kinds``."""
+UNREACHED_REMEDY: Final = (
+    "see 'hearsay docs injection' for what each kind reaches, and leave out one that cannot apply;"
+    " if it has merely missed, test for longer"
+)
+
 
 class FaultOutcome(Struct, frozen=True, kw_only=True):
     """One fault of a schedule, and what became of it.
 
     Attributes:
+        number: Its number in the schedule.
         took_effect: True if it took effect; ``None`` if that is unknown.
         has_begun: False if it was left out, or could not be injected.
         description: A description of the fault, with the reason if it had no effect: "fault 3 (kill
             the leader) left out: no node runs".
     """
 
+    number: int
     took_effect: bool | None
     has_begun: bool = True
     description: str
@@ -56,6 +65,32 @@ def check_faults(events: Iterable[Event]) -> Verdict:
     )
     observed = Observations(used=len(effective), what="faults took effect", left_out=left_out)
     return conclude((), observed)
+
+
+def unreached_kinds(events: Sequence[Event]) -> dict[str, str]:
+    """Return the kinds that were asked for by name, and came due, but never had an effect.
+
+    Each comes with the story of its first fault.  With "--faults kill,power", the kills must not
+    make up for power losses that never found the data.
+    """
+    header = next(iter(events), None)
+    if not (isinstance(header, JournalHeader) and (names := header.named_faults)):
+        return {}
+    faults = [(names[fault.number], fault) for fault in fault_outcomes(events)]
+    reached = {"", *(name for name, fault in faults if fault.took_effect is not False)}
+    return {name: fault.description for name, fault in reversed(faults) if name not in reached}
+
+
+def check_named_kinds(events: Sequence[Event]) -> Inconclusive | None:
+    """Return the verdict on a run that has not tested some kinds of faults, if it has not."""
+    if not (unreached := unreached_kinds(events)):
+        return None
+    kinds = sorted(unreached)
+    detail = (
+        f"no {' or '.join(kinds)} fault reached the system:"
+        f" {_list_reasons([unreached[kind] for kind in kinds])}; {UNREACHED_REMEDY}"
+    )
+    return Inconclusive(Cause.NO_EFFECT, detail)
 
 
 def check_bypasses(events: Iterable[Event]) -> Inconclusive | None:
@@ -101,7 +136,9 @@ def fault_outcomes(events: Iterable[Event]) -> tuple[FaultOutcome, ...]:
             outcomes.append(_outcome_of(name, began[fault], ended.get(fault)))
         elif fault in reasons_not_begun:
             text = f"{name} {reasons_not_begun[fault]}"
-            outcomes.append(FaultOutcome(took_effect=False, has_begun=False, description=text))
+            outcomes.append(
+                FaultOutcome(number=fault, took_effect=False, has_begun=False, description=text)
+            )
     return tuple(outcomes)
 
 
@@ -117,11 +154,13 @@ def _list_reasons(reasons: Sequence[str]) -> str:
 def _outcome_of(name: str, began: FaultBegan, ended: FaultEnded | None) -> FaultOutcome:
     if ended is None:
         # The run was interrupted, and only the end of a fault tells its effect.
-        return FaultOutcome(took_effect=None, description=name)
+        return FaultOutcome(number=began.fault, took_effect=None, description=name)
     if ended.effect is not False:
-        return FaultOutcome(took_effect=ended.effect, description=name)
+        return FaultOutcome(number=began.fault, took_effect=ended.effect, description=name)
 
     # A power loss that finds no unsynced data to drop has still ended the node's processes.
     effect = "no effect beyond that of a kill" if began.kind == "power" else "no effect"
     reason = ended.evidence or began.detail
-    return FaultOutcome(took_effect=False, description=f"{name} had {effect}: {reason}")
+    return FaultOutcome(
+        number=began.fault, took_effect=False, description=f"{name} had {effect}: {reason}"
+    )

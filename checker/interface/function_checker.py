@@ -26,6 +26,7 @@ _RESERVED_NAMES: Final = (
     "election",
     "liveness",
     "faults",
+    "named faults",
     "failover",
     "stalls",
     "raft",

@@ -20,7 +20,7 @@ are active. A *smart client* looks for the node that serves by itself.
 from __future__ import annotations
 
 from bisect import bisect_left, bisect_right
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Collection, Iterable, Iterator, Sequence
 from dataclasses import dataclass
 from itertools import pairwise
 from typing import Final, NamedTuple, TypeAlias
@@ -129,6 +129,7 @@ class StallChecker:
         history: Its operations, or those that Hearsay has not interfered with.
         clients_choose_nodes: True if the clients look for the node that serves, as smart clients
             do.  Otherwise it is up to Hearsay to call every node.
+        crossed_cuts: The partitions that did not separate their nodes.
     """
 
     def __init__(
@@ -138,11 +139,12 @@ class StallChecker:
         guarantee: Guarantee,
         *,
         clients_choose_nodes: bool,
+        crossed_cuts: Collection[int] = (),
     ) -> None:
         self._history = history
         self._guarantee = guarantee
         self._clients_choose_nodes = clients_choose_nodes
-        self._cluster_events = _without_ineffective_partitions(without_calls(events))
+        self._cluster_events = _without_ineffective_partitions(without_calls(events), crossed_cuts)
         self._periods = list(periods_of(self._cluster_events))
         self._starts_ns = [period.since_ns for period in self._periods]
         self._able_nodes_by_period = [
@@ -511,8 +513,10 @@ def ok_completion_times(ops: Iterable[Op]) -> list[int]:
     return sorted(op.completed for op in ops if isinstance(op.outcome, Ok))
 
 
-def _without_ineffective_partitions(events: Sequence[Event]) -> list[Event]:
-    """Leave out the partitions that dropped nothing.
+def _without_ineffective_partitions(
+    events: Sequence[Event], crossed_cuts: Collection[int]
+) -> list[Event]:
+    """Leave out the partitions that dropped nothing, or that values have crossed.
 
     If the nodes share a database and never talk to each other, an isolated leader is not cut off
     from anything.  It rightly goes on, and the others rightly refuse calls.
@@ -520,6 +524,7 @@ def _without_ineffective_partitions(events: Sequence[Event]) -> list[Event]:
     partitions = {event.fault for event in events if isinstance(event, FaultBegan) and event.cuts}
     ends = (event for event in events if isinstance(event, FaultEnded))
     ineffective = {end.fault for end in ends if end.fault in partitions and end.effect is False}
+    ineffective.update(crossed_cuts)
     return [
         event
         for event in events

@@ -40,6 +40,7 @@ The nodes' own time-outs and elections may follow it.  The value is a guess.  Th
 _ONLY_DELAYS: Final = (
     InterferenceKind.OVERLOAD,
     InterferenceKind.STARVATION,
+    InterferenceKind.EXCESS,
     InterferenceKind.BURST,
     InterferenceKind.CLIENT,
 )

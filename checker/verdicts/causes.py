@@ -100,14 +100,14 @@ RULES: Final[Mapping[Cause, Rule]] = {
         tolerance=Tolerance.IN_ANY_RUN,
     ),
     Cause.NO_EFFECT: Rule(
-        "No fault took effect, no node was upgraded, or the nodes' links or files were out of the"
-        " faults' reach.",
+        "No fault took effect, or none of a kind that you named; no node was upgraded; or the"
+        " nodes' links or files were out of the faults' reach.",
         tolerance=Tolerance.IN_ANY_RUN,
     ),
     Cause.LITTLE_TESTED: Rule(
         "A campaign tolerated too many runs, checked hardly any answers, or left out something"
         " that it was meant to test: live or simulated runs, a system, a failover, a version, or a"
-        " fault that you named for its runs."
+        " kind of fault that you named, or that it kept trying."
     ),
     Cause.SELF_TEST_FAILED: Rule(
         "The checkers missed the bug that a campaign plants as a self-test."

@@ -92,6 +92,7 @@ class TaskResult(Struct, frozen=True, kw_only=True, tag="Ran"):
         signatures: All signatures, known or not.
         proposed: The signatures with which a further entry would make the run known; general ones
             wherever they suffice.
+        loss_causes: The faults that this entry must name, if it allows lost writes.
         faults: The kinds of faults that were injected, each once, in alphabetical order.
         run: The run's path relative to the run store, or empty if the run was not kept.
         seconds: The time that the task took, including the checks.
@@ -140,6 +141,7 @@ class TaskResult(Struct, frozen=True, kw_only=True, tag="Ran"):
     severity: Severity = Severity.WRONG_ANSWER
     signatures: tuple[str, ...] = ()
     proposed: tuple[str, ...] = ()
+    loss_causes: tuple[str, ...] = ()
     known: tuple[int, ...] = ()
     near_misses: tuple[str, ...] = ()
     sizes: dict[str, float] = {}

@@ -33,6 +33,8 @@ from hearsay.options.option_types import (
 from hearsay.options.system_table import BUILT_IN
 from hearsay.workloads.aliases import WORKLOAD_ALIASES
 
+DEFAULT_FAULTS: Final = ("partition", "kill", "pause")
+
 DEFAULT_STORE: Final = Path("runs")
 
 DURATION: Final = "DURATION"
@@ -196,7 +198,7 @@ class RunOptions(Struct, frozen=True, kw_only=True):
             group=FAULTS,
             parser=FAULT_LIST,
         ),
-    ] = ("partition", "kill", "pause")
+    ] = DEFAULT_FAULTS
     at_once: Annotated[
         int | None,
         RunOption(

@@ -77,10 +77,13 @@ class LinkLayer(ABC):
     @property
     def has_peer_traffic(self) -> bool:
         """Return whether any node has ever opened a connection or sent a packet to another one."""
+        # An unidentified caller that sends nothing may only have probed its own port.
         return any(
-            state.counts.connections_opened or state.counts.packets_sent
+            state.counts.bytes_passed
+            if link.source == UNIDENTIFIED
+            else state.counts.connections_opened or state.counts.packets_sent
             for link, state in self._states.items()
-            if {CLIENTS, UNIDENTIFIED}.isdisjoint((link.source, link.target))
+            if CLIENTS not in (link.source, link.target)
         )
 
     def is_cut(self, link: Link) -> bool:

@@ -4,7 +4,8 @@ The *layer* is the proxies, the packet switch or the Maelstrom router. A system 
 methods ``cut`` and ``heal`` cuts links between nodes itself; that is called its *firewall* here.
 
 A *bypass* is a direct connection between two nodes, past the proxies. A fault on a bypassed link
-does not count as tested.
+does not count as tested. The nodes' sockets show lasting bypasses, whatever the workload is; all
+others show in the history (``checker/inconclusive/crossings.py``).
 """
 
 from __future__ import annotations
@@ -17,7 +18,7 @@ from typing import Final
 
 from hearsay.base.tasks import spawn
 from hearsay.base.user_errors import UserCodeFailed
-from hearsay.base.wall_clock import loop_deadline, pause
+from hearsay.base.wall_clock import pause
 from hearsay.histories.text.formatting import list_names
 from hearsay.nemesis.conditions import CLIENTS, Link
 from hearsay.nemesis.errors import DECLARE_PORTS, USE_HOSTS, IneffectiveFault
@@ -31,9 +32,6 @@ from hearsay.system_under_test.interface.system import overrides
 from hearsay.system_under_test.nodes.nodes import Nodes
 from hearsay.system_under_test.nodes.user_code.guarded import GuardedSystem
 
-SCAN_INTERVAL_S: Final = 1.0
-"""A scan for bypasses reads all processes and sockets, so it is reused for this long; a guess."""
-
 
 class Links:
     """The ``LinkControl`` of a live run."""
@@ -43,9 +41,8 @@ class Links:
         self._nodes = nodes
         self._has_smart_clients = nodes.guarded.system.clients.smart
         self._firewall = _Firewall(nodes.guarded, lambda: nodes.all)
-        # Only proxies can be bypassed, so no processes are watched in other networks.
-        has_proxies = isinstance(layer, ProxyLayer)
-        self._bypasses = _BypassDetector(lambda: nodes.root_pids() if has_proxies else {})
+        self._bypassed: set[Link] = set()
+        self._udp_listeners: set[str] = set()
 
     async def impose(self, links: Collection[Link], condition: Condition) -> None:
         """Apply ``condition`` to ``links`` until it is lifted.
@@ -60,15 +57,15 @@ class Links:
         if _between_nodes(links) and not self._layer.has_peer_traffic:
             raise _no_peer_traffic_error(has_proxies=isinstance(self._layer, ProxyLayer))
         await self._layer.impose(links, condition)
-        self._bypasses.begin(links, condition)
 
     async def lift(self, links: Collection[Link], condition: Condition) -> Evidence:
         if self._firewall.handles(links, condition):
             return await self._firewall.lift(links, condition)
-        bypassed = await self._bypasses.end(links, condition)
+        bypassed = (await self._scan_sockets()).intersection(links)
         evidence = await self._layer.lift(links, condition)
-        # If the nodes talked past the proxies, that overrides what the proxies have counted.
-        return bypassed or evidence
+        # Some systems meet at the addresses that Hearsay gives them, and then tell each other the
+        # ports on which they really listen.  A cut then drops a few greetings, and no data.
+        return Evidence(_describe_bypass(bypassed), effect=False) if bypassed else evidence
 
     async def reset(self, links: Collection[Link]) -> Evidence:
         return await self._layer.reset(links)
@@ -98,26 +95,44 @@ class Links:
         return self._layer.has_peer_traffic or self._firewall.can_cut
 
     async def detect_bypasses(self) -> None:
-        """Look for nodes that talk past the proxies; call this often."""
-        if self.has_peer_traffic:
-            await self._bypasses.scan()
-        else:
-            # No node has called another through the proxies. Either they never talk, or they talk
-            # directly, and only their sockets show which. Direct connections may be brief, so this
-            # looks every time, without the interval of ``scan``.
-            await self._bypasses.scan_for_any_contact()
+        """Tell nodes that never talk from those that never use the proxies; call this often."""
+        if not self.has_peer_traffic and (root_pids := self._watched_pids()):
+            await self._scan_sockets()
+            self._udp_listeners |= await asyncio.to_thread(udp_listeners, root_pids)
+
+    async def _scan_sockets(self) -> set[Link]:
+        """Return the links that are bypassed now, and remember them."""
+        root_pids = self._watched_pids()
+        pairs = await asyncio.to_thread(connected_pairs, root_pids) if root_pids else ()
+        direct = {Link(*pair) for pair in pairs}
+        self._bypassed |= direct
+        return direct
+
+    def _watched_pids(self) -> Mapping[str, int]:
+        root_pids = self._nodes.root_pids()
+        return root_pids if isinstance(self._layer, ProxyLayer) and len(root_pids) > 1 else {}
+
+    def describe_excess(self) -> str:
+        """Say if an active fault has hit messages on links that it should spare; or ""."""
+        targets = self._layer.hit_in_excess() if isinstance(self._layer, ProxyLayer) else ()
+        if not targets:
+            return ""
+        return (
+            f"the fault hit all messages to {list_names(targets)} whose connections were closed at"
+            f" once, since a proxy cannot tell who sent those; use Node.peers, or {USE_HOSTS}"
+        )
 
     def describe_bypass(self) -> str:
         """Say which nodes have talked past the proxies; return "" if none has."""
         if self._firewall.can_cut:  # The system cuts its own links, so a bypass does no harm.
             return ""
-        if self._bypasses.ever_bypassed:
-            return _describe_bypass(self._bypasses.ever_bypassed)
+        if self._bypassed:
+            return _describe_bypass(self._bypassed)
         # A datagram needs no connection, so nothing shows who sends to such a socket.
-        if self._bypasses.udp_listeners and not self.has_peer_traffic:
+        if self._udp_listeners and not self.has_peer_traffic:
             return (
                 "no node called another through the proxies, which carry only TCP, but UDP sockets"
-                f" are open on {list_names(self._bypasses.udp_listeners)}; {USE_HOSTS}"
+                f" are open on {list_names(self._udp_listeners)}; {USE_HOSTS}"
             )
         return ""
 
@@ -218,57 +233,6 @@ class _Firewall:
                     await self._guarded.control("cut", nodes[link.source], nodes[link.target])
             except UserCodeFailed as error:
                 self._guarded.report_fatal_user_error(f"{failing_method}(): {error.__cause__}")
-
-
-class _BypassDetector:
-    """Records for each active condition which of its links were seen to be bypassed.
-
-    Some systems meet at the addresses that Hearsay gives them, and then tell each other the ports
-    on which they really listen.  A cut then drops a few greetings, while all data keep flowing.
-    """
-
-    def __init__(self, root_pids: Callable[[], Mapping[str, int]]) -> None:
-        """Store ``root_pids``, a callback that maps each running node to its top process's PID."""
-        self.ever_bypassed: Final[set[Link]] = set()
-        self.udp_listeners: Final[set[str]] = set()
-        self._root_pids = root_pids
-        self._bypassed_by_fault: dict[tuple[frozenset[Link], Condition], set[Link]] = {}
-        """For each active condition and its links, those of the links that were bypassed."""
-        self._bypassed_at_last_scan: set[Link] = set()
-        self._last_scan_expired: Callable[[], bool] = lambda: True
-
-    def begin(self, links: Collection[Link], condition: Condition) -> None:
-        self._bypassed_by_fault.setdefault((frozenset(links), condition), set())
-
-    async def scan(self) -> None:
-        """Look at the sockets of the nodes, if any condition is active."""
-        if not self._bypassed_by_fault:
-            return
-        if self._last_scan_expired():
-            self._bypassed_at_last_scan = await self._record_bypasses()
-            self._last_scan_expired = loop_deadline(SCAN_INTERVAL_S)
-        for (links, _), seen in self._bypassed_by_fault.items():
-            seen.update(links & self._bypassed_at_last_scan)
-
-    async def scan_for_any_contact(self) -> None:
-        """Look for any sign that nodes talk past the proxies, whatever conditions are active."""
-        await self._record_bypasses()
-        if len(root_pids := self._root_pids()) > 1:
-            self.udp_listeners.update(await asyncio.to_thread(udp_listeners, root_pids))
-
-    async def _record_bypasses(self) -> set[Link]:
-        """Add the links that are bypassed now to ``ever_bypassed``, and return them."""
-        root_pids = self._root_pids()
-        pairs = await asyncio.to_thread(connected_pairs, root_pids) if len(root_pids) > 1 else ()
-        direct = {Link(*pair) for pair in pairs}
-        self.ever_bypassed.update(direct)
-        return direct
-
-    async def end(self, links: Collection[Link], condition: Condition) -> Evidence | None:
-        """Look a last time; return why the condition does not count, or ``None`` if it does."""
-        await self.scan()
-        seen = self._bypassed_by_fault.pop((frozenset(links), condition), ())
-        return Evidence(_describe_bypass(seen), effect=False) if seen else None
 
 
 def _describe_bypass(links: Collection[Link]) -> str:

@@ -29,7 +29,13 @@ from hearsay.system_under_test.interface.settings import (
     require_positive,
     require_tuple,
 )
-from hearsay.system_under_test.interface.system import BASES, Reconfigurable, System, overrides
+from hearsay.system_under_test.interface.system import (
+    BASES,
+    Reconfigurable,
+    System,
+    declares,
+    overrides,
+)
 from hearsay.workloads import options
 from hearsay.workloads.errors import BadSetting
 
@@ -319,10 +325,7 @@ def recovery_timeout_s(system: System) -> float:
 
     A declared limit holds as it is.  The default is never below the limits for a start or a stall.
     """
-    name = "recovery_timeout_s"
-    owners = (system, *type(system).__mro__)
-    owner = next(owner for owner in owners if name in getattr(owner, "__dict__", ()))
-    if owner is not System:
+    if declares(system, "recovery_timeout_s"):
         return system.recovery_timeout_s
     return max(system.recovery_timeout_s, system.start_timeout_s, system.stall_max_s or 0)
 

@@ -13,7 +13,7 @@ from hearsay.base.stored_data.format import Format
 
 # The files of a run.
 RUN: Final = Format(first_version=2, migrations=(migrations.run_3,))
-JOURNAL: Final = Format(migrations=(migrations.journal_2,))
+JOURNAL: Final = Format(migrations=(migrations.journal_2, migrations.unchanged))
 SCHEDULE: Final = Format()
 VERDICT: Final = Format(migrations=(migrations.verdict_2,))
 POLLS: Final = Format(migrations=(migrations.polls_2,))
@@ -33,7 +33,7 @@ TOML_SCHEDULE: Final = Format()
 
 # The files of a campaign.
 CAMPAIGN: Final = Format(first_version=2, migrations=(migrations.campaign_3,))
-CAMPAIGN_RESULT: Final = Format(migrations=(migrations.campaign_result_2,))
+CAMPAIGN_RESULT: Final = Format(migrations=(migrations.campaign_result_2, migrations.unchanged))
 """Each line of ``records.jsonl`` is a document, since a later Hearsay may resume the campaign."""
 RUN_NOTE: Final = Format()
 SUMMARY: Final = Format(first_version=3, migrations=(migrations.summary_4,))

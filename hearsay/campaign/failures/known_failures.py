@@ -57,7 +57,8 @@ class KnownFailure(Struct, frozen=True, kw_only=True, forbid_unknown_fields=True
         signature: The failure's signature, as a summary gives it; a list if it has several.
         reason: Why it is accepted, such as a link to the bug report.
         workload: Only in runs of this workload.
-        faults: Only in runs in which all these kinds of faults were injected.
+        faults: Only in runs in which all these kinds of faults were injected.  A loss of writes is
+            allowed after each of them, and after no other; "any: lost-write" needs this field.
         system: Only in runs of the system with this name or file name.
         nodes: Only in runs with this many nodes.
         set: Only in runs that set these options of the system.
@@ -103,10 +104,14 @@ class KnownFailure(Struct, frozen=True, kw_only=True, forbid_unknown_fields=True
         """Map the name of each condition to its comparison with the run."""
         injected = {name for fault in faults for name in _fault_aliases(fault, options.faults)}
         workloads = (options.workload, options.workload_alias)
+        # A failover may lose writes after a kill, and also after a partition.
+        has_faults = injected.issuperset(self.faults)
+        if LOST_WRITE in self.signatures:
+            has_faults = not injected.isdisjoint(self.faults)
         actual: dict[str, _Comparison] = {
             "system": _Comparison(Path(options.system).name, self.matches_system(options.system)),
             "workload": _Comparison(options.workload, self.workload in workloads),
-            "faults": _Comparison(list(faults), injected.issuperset(self.faults)),
+            "faults": _Comparison(list(faults), has_faults),
             "nodes": _Comparison(options.nodes, self.nodes == options.nodes),
         }
 
@@ -119,6 +124,11 @@ class KnownFailure(Struct, frozen=True, kw_only=True, forbid_unknown_fields=True
                 is_met = found is not None and _normalize(found) == _normalize(value)
                 actual[f"{table}.{name}"] = _Comparison(found, is_met)
         return actual
+
+    def named_among(self, options: RunOptions, faults: Iterable[str]) -> frozenset[str]:
+        """Return those of a run's ``faults`` that this entry names."""
+        names = {fault: set(_fault_aliases(fault, options.faults)) for fault in faults}
+        return frozenset(fault for fault in names if names[fault].intersection(self.faults))
 
     def matches_system(self, system: str) -> bool:
         name = Path(system).name
@@ -145,6 +155,12 @@ def read_known_failures(
             raise file.error_at(("known", number, "signature"), problem)
         if not entry.reason.strip():
             raise file.error_at(("known", number, "reason"), "is empty; say why this is accepted")
+        if LOST_WRITE in entry.signatures and not entry.faults:
+            problem = (
+                'needs the faults after which writes may be lost, as in faults = ["power"]; the'
+                " summary of a campaign without this entry proposes them"
+            )
+            raise file.error_at(("known", number, "signature"), problem)
 
         if not any(map(entry.matches_system, systems)):
             continue
@@ -225,6 +241,7 @@ def suggest_entry(
     tasks: Sequence[Task],
     shared: Collection[str],
     needed: Collection[str],
+    loss_causes: Iterable[str] = (),
 ) -> tuple[str, ...]:
     """Return the lines of one entry that lists a failure as known, except for the reason.
 
@@ -234,8 +251,11 @@ def suggest_entry(
     Args:
         shared: The kinds of faults that all runs with this failure had.
         needed: The kinds that shrinking could neither drop nor weaken.
+        loss_causes: The faults after which these runs lost writes.
     """
     faults = tuple(sorted(_UNIQUE_FAULTS.intersection(shared, needed)))
+    if LOST_WRITE in signatures:
+        faults = tuple(sorted(set(map(_general_name, loss_causes))))
     first, *others = (_conditions_of(task, signatures, faults) for task in tasks)
     conditions = [line for line in first if all(line in other for other in others)]
 
@@ -244,6 +264,17 @@ def suggest_entry(
     if shared and not faults:
         lines.append(f"# faults = {_toml(sorted(shared))}  # Name those that the bug needs.")
     return (*lines, 'reason = ""  # Say why.')
+
+
+def least_likely_first(faults: Iterable[str]) -> list[str]:
+    """Sort the possible causes of a loss: a power loss is a likelier one than a kill after it."""
+    return sorted(faults, key=lambda fault: (without_variant(fault) in _UNIQUE_FAULTS, fault))
+
+
+def _general_name(fault: str) -> str:
+    """Return "partition" for "partition:isolate", since the next run will have another shape."""
+    kind = without_variant(fault)
+    return kind if kind in _fault_aliases(fault, ()) else fault
 
 
 def _conditions_of(task: Task, signatures: Sequence[str], faults: tuple[str, ...]) -> list[str]:

@@ -45,6 +45,9 @@ ANSWERED_SHARE_MIN: Final = 0.25
 So a small campaign can be valid, too.
 """
 
+FUTILE_TRIES_MIN: Final = 3
+"""A kind of fault is out of reach if so many had no effect, and none had one; a guess."""
+
 
 @dataclass(frozen=True, slots=True)
 class InconclusiveReason(Inconclusive):
@@ -80,6 +83,7 @@ def inconclusive_reasons(
     yield from _untested_systems(tasks, results)
     yield from _inapplicable_requests(record.choices, tasks, results)
     yield from _missed_goals(tasks, results)
+    yield from _futile_kinds(tasks, results)
     yield from _too_few_answers(tasks, results)
 
     canary = results.canary
@@ -205,6 +209,32 @@ def _inapplicable_requests(
             headline = f"{kind} faults cannot apply"
             detail = f"{headline} to {system}, because {reason}"
             yield InconclusiveReason(Cause.LITTLE_TESTED, detail, headline=headline)
+
+
+def _futile_kinds(tasks: Sequence[Task], results: CampaignResults) -> Iterator[InconclusiveReason]:
+    """Yield a reason for each kind of fault that applies, but that kept missing the system.
+
+    For example, a store writes its files, but no power loss ever finds the data in them.
+    """
+    for system, runs in _live_runs(tasks, results).items():
+        impact = _total_impact(runs)
+        tries, misses = Counter[str](), Counter[str]()
+        for variant, count in impact.injected.items():
+            # A slow sync must not make up for a full disk that writes to mapped memory never meet.
+            kind = variant if variant == "disk:full" else without_variant(variant)
+            tries[kind] += count
+            misses[kind] += impact.ineffective.get(variant, 0)
+
+        for kind, count in sorted(tries.items()):
+            # Both of these have reasons of their own, if they matter.
+            is_explained = inapplicable([kind], impact) or resource_of(kind) in impact.bypassed
+            if misses[kind] == count >= FUTILE_TRIES_MIN and not is_explained:
+                headline = f"no {kind} fault reached the system"
+                detail = (
+                    f"none of {count} {kind} faults reached {system}; 'hearsay run --faults {kind}'"
+                    " says why; if they cannot apply, leave them out with Campaign(tolerates=...)"
+                )
+                yield InconclusiveReason(Cause.LITTLE_TESTED, detail, headline=headline)
 
 
 def _coverage_gaps(

@@ -507,6 +507,7 @@ def _suggested_entry(
         [tasks[run.task] for run in members],
         faults_in_every_run,
         faults_kept_by_shrinking,
+        (cause for run in members for cause in run.loss_causes),
     )
 
 

@@ -187,7 +187,14 @@ class FaultScheduler:
         self.queue.arm_repetition(fault_index, now - self.start)
 
     def record_end(
-        self, fault_index: int, evidence: str, took_effect: bool | None, now: Nanos, next_op: int
+        self,
+        fault_index: int,
+        evidence: str,
+        took_effect: bool | None,
+        now: Nanos,
+        next_op: int,
+        *,
+        undo_ns: int = 0,
     ) -> None:
         ended = FaultEnded(
             time=now,
@@ -196,6 +203,7 @@ class FaultScheduler:
             effect=took_effect,
             successor=self.failover.successors.get(fault_index, UNSET),
             failover_ns=self.failover.failovers_ns.get(fault_index, UNSET),
+            undo_ns=undo_ns or UNSET,
         )
         self._outbox.journal(ended)
 

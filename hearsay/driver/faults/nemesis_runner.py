@@ -177,6 +177,7 @@ class NemesisRunner:
         if number not in self._injected:
             return
 
+        started_at = self._now()
         try:
             async with self._timeout():
                 result = await undo(self._injected[number], self._controls)
@@ -198,8 +199,10 @@ class NemesisRunner:
             has_lasted = self._schedule.steps[number].duration_ns > 0
             if has_lasted or isinstance(undone.fault, StopFault):
                 self._released = undone.nodes
+            now = self._now()
+            undo_ns = now - started_at if isinstance(undone.fault, Partition) else 0
             self._apply_effects(
-                self._driver.record_undo(number, result.description, self._now(), result.effect)
+                self._driver.record_undo(number, result.description, now, result.effect, undo_ns)
             )
 
     async def _heal(self) -> None:

@@ -38,6 +38,7 @@ from hearsay.store.incomplete import EarlyEnd, Incomplete
 from hearsay.store.store import RunDirectory
 from hearsay.store.trace_digests import write_trace_digests
 from hearsay.system_under_test.interface.definition import recovery_timeout_s
+from hearsay.system_under_test.interface.maelstrom_network import MaelstromNetwork
 from hearsay.system_under_test.interface.system import System
 from hearsay.system_under_test.nodes.user_code.guarded import QUERY_TIMEOUT_S
 from hearsay.system_under_test.programs.processes.errors import (
@@ -195,6 +196,8 @@ def _open_journal(
         plan.schedule,
         is_live=True,
         has_smart_clients=system.clients.smart,
+        # As in Maelstrom, no partition cuts a node off from services such as lin-kv.
+        must_separate=not isinstance(system.messages, MaelstromNetwork),
         file_checks=("raft", "inspector") if system.inspector else ("raft",),
     )
     with (

@@ -462,11 +462,14 @@ class LiveSystem:
                 )
 
     def shortages(self, now: Nanos) -> Iterator[Interference]:
-        """Yield what the nodes lack at present because of Hearsay: time, or room on the disk."""
-        if text := self._supervisors.describe_overload():
-            since, until = Nanos(max(0, now - SECOND)), Nanos(now + SECOND)
-            kind = InterferenceKind.OVERLOAD
-            yield Interference(time=now, kind=kind, since=since, until=until, description=text)
+        """Yield what the nodes lack at present because of Hearsay: time, links, or disk space."""
+        since, until = Nanos(max(0, now - SECOND)), Nanos(now + SECOND)
+        for kind, text in (
+            (InterferenceKind.OVERLOAD, self._supervisors.describe_overload()),
+            (InterferenceKind.EXCESS, self._links.describe_excess()),
+        ):
+            if text:
+                yield Interference(time=now, kind=kind, since=since, until=until, description=text)
         if starvation := self.starvation.check(now):
             yield starvation
         yield from self.newly_full_disk(now)

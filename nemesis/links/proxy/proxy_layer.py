@@ -148,6 +148,22 @@ class ProxyLayer(LinkLayer):
         unidentified = {Link(UNIDENTIFIED, link.target) for link in links} & self._states.keys()
         return {*links, *unidentified}
 
+    def hit_in_excess(self) -> list[str]:
+        """Return the nodes for which an active condition may have hit a sender that it spares.
+
+        Isolating n0 cuts its link to n1, and so that of the unidentified callers, who may be n2.
+        """
+        targets = set()
+        for active in self._active:
+            for link, before in active.counts_before.items():
+                counts = self.counts(link) - before
+                has_hit = counts.bytes_dropped or counts.bytes_delayed or counts.connections_refused
+                senders = set(self._nodes) - {link.target}
+                spares_some = any(Link(node, link.target) not in active.links for node in senders)
+                if link.source == UNIDENTIFIED and has_hit and spares_some:
+                    targets.add(link.target)
+        return sorted(targets)
+
     def address(self, source: str, target: str, service: str | None = None) -> Address:
         """Return the host and port where ``source`` (a node or ``CLIENTS``) reaches ``target``.
 

@@ -6,6 +6,7 @@ from hearsay.base.units import Nanos
 from hearsay.checker.inconclusive.fault_outcomes import (
     check_bypasses,
     check_faults,
+    check_named_kinds,
     check_upgraded,
     fault_outcomes,
 )
@@ -100,3 +101,16 @@ def test_a_run_whose_nodes_evaded_a_fault_says_how() -> None:
     notes = [Note(time=Nanos(1), text=text, topic="bypass") for text in ("UDP", "mmap")]
     assert check_bypasses(others) is None
     assert check_bypasses([*others, *notes]) == Inconclusive(Cause.NO_EFFECT, "UDP; also, mmap")
+
+
+def test_each_named_kind_that_came_due_needs_an_effect_of_its_own() -> None:
+    def verdict(names: tuple[str, ...], *events: Event) -> Inconclusive | None:
+        header = JournalHeader(faults=(KILL, CUT, CUT), named_faults=names)
+        return check_named_kinds([header, began(0), ended(0, effect=True), *events])
+
+    named, futile = ("kill", "partition", "partition"), (began(1), ended(1, effect=False))
+    assert "no partition fault reached the system" in str(verdict(named, *futile))
+    assert "failed: no links" in str(verdict(named, missed(1, "failed: no links")))
+    assert verdict(named, *futile, began(2), ended(2, effect=True)) is None
+    assert verdict(("kill", "", ""), *futile) is None
+    assert verdict(named) is None

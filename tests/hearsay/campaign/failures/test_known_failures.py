@@ -19,7 +19,7 @@ from hearsay.campaign.failures.known_failures import (
 from hearsay.campaign.records import Record, TaskResult
 from hearsay.campaign.spec import known_failures_of, read_spec
 from hearsay.campaign.task import Task
-from hearsay.campaign.workers.job_runner import apply_known_failures
+from hearsay.campaign.workers.known_runs import apply_known_failures
 from hearsay.checker.interface.base import Budget
 from hearsay.checker.verdicts.causes import Cause
 from hearsay.checker.verdicts.verdict import Anomaly, Inconclusive, Invalid, Verdict
@@ -132,6 +132,10 @@ def test_a_field_narrows_an_entry(field: str, fits: object, misses: object) -> N
         (ENTRY + 'finding = "a"', r":4: known\[1\].finding"),
         ('signature = "a: b"\nreason = "x"\nfault = []', r":4: known\[1\].fault"),
         ('signature = "stale"\nreason = "x"', r":2: known\[1\].signature: .*CHECKER: KIND"),
+        (
+            'signature = "any: lost-write"\nreason = "x"',
+            r":2: known\[1\].signature: needs the faults",
+        ),
         ('signature = "any: lost"\nreason = "x"', r":2: known\[1\].signature: .*any: lost-write"),
         ('signature = []\nreason = "x"', r":2: known\[1\].signature: is empty"),
         ('signature = ["a: b", "c"]\nreason = "x"', r":2: known\[1\].signature: .*CHECKER: KIND"),
@@ -199,11 +203,15 @@ def test_a_suggested_entry_has_what_the_user_set_and_nothing_that_varies(tmp_pat
     }
     fixed = {"system": "db/store.py", "set": ["sync=no"], "option": {"max_keys": 2}}
     failed = replace(task(0).with_options(given), fixed=fixed)
-    result = replace(failing(0, "kill", found="a: b"), proposed=("any: lost-write",))
+    result = replace(
+        failing(0, "kill", found="a: b"),
+        proposed=("any: lost-write",),
+        loss_causes=("partition:isolate", "power"),
+    )
     (entry,) = pasted(tmp_path, [failed], result)
-    assert entry.signature == "any: lost-write"
-    assert not entry.differences(OPTIONS, ["pause"])
-    assert entry.differences(replace(OPTIONS, settings={}, workload_options={}), ["kill"]) == [
+    assert (entry.signature, entry.faults) == ("any: lost-write", ("partition", "power"))
+    assert not entry.differences(OPTIONS, ["power"])
+    assert entry.differences(replace(OPTIONS, settings={}, workload_options={}), ["power"]) == [
         'set.sync = "no", and this run had the default',
         "option.max-keys = 2, and this run had the default",
     ]
@@ -249,7 +257,10 @@ def test_a_suggested_entry_names_a_fault_only_if_no_other_will_do(
 @pytest.mark.parametrize(
     ("entry", "difference"),
     [
-        ({"signature": "any: lost-write", "nodes": 1}, "nodes = 1, and this run had 3"),
+        (
+            {"signature": "any: lost-write", "faults": ("kill",), "nodes": 1},
+            "nodes = 1, and this run had 3",
+        ),
         ({"signature": "a: lost-entry", "faults": ("power",)}, 'this run had ["kill"]'),
         ({"signature": "a: lost-entry: x"}, 'x", and this run had "a: lost-entry"'),
         ({"signature": "b: garbage"}, None),

@@ -13,7 +13,7 @@ from hearsay.base.units import Nanos
 from hearsay.campaign.failures.known_failures import LOST_WRITE, STALE_READ, KnownFailure
 from hearsay.campaign.failures.weaker_guarantees import SecondCheck
 from hearsay.campaign.records import TaskResult
-from hearsay.campaign.workers.job_runner import apply_known_failures
+from hearsay.campaign.workers.known_runs import apply_known_failures
 from hearsay.checker.by_workload.sets import SetFullChecker
 from hearsay.checker.interface.base import Budget, Checker
 from hearsay.checker.linearizability.check import LinearizabilityChecker
@@ -28,6 +28,7 @@ from hearsay.histories.op import FOREVER
 from hearsay.histories.text.notation_parser import parse_history
 from hearsay.options.options import RunOptions
 from hearsay.worlds.run_result import RunResult
+from tests.checker.journals import fault
 from tests.hearsay.campaign.findings import task, task_result
 
 REGISTER = LinearizabilityChecker(CasRegister())
@@ -47,16 +48,67 @@ def history_of(text: str) -> History:
     return replace(parse_history(text), faults=(KILL,), last_reads_from=Nanos(90))
 
 
+def run_of(checker: Checker, history: History) -> RunResult:
+    return RunResult(
+        verdicts=run_checks(Evidence(history=history, checkers=[checker]), Budget()),
+        history=history,
+        events=[fault(window.kind)[0] for window in history.faults],
+        options=RunOptions(seed=1),
+        _checkers=[checker],
+    )
+
+
 def checked(checker: Checker, text: str, *known: str, budget: Budget | None = None) -> TaskResult:
     history = history_of(text)
-    verdicts = run_checks(Evidence(history=history, checkers=[checker]), Budget())
-    run = RunResult(
-        verdicts=verdicts, history=history, options=RunOptions(seed=1), _checkers=[checker]
-    )
-    entries = [KnownFailure(signature=signature, reason="x") for signature in known]
+    run = run_of(checker, history)
+    faults = {LOST_WRITE: ("kill",)}
+    entries = [
+        KnownFailure(signature=name, reason="x", faults=faults.get(name, ())) for name in known
+    ]
     return apply_known_failures(
         task_result(0, "invalid"), task(0), run, entries, budget or Budget()
     )
+
+
+LOST_BY_KILL = "2: write y 1 [20, 21]\n2: read y -> nil [45, 46]\n2: read y -> nil [90, 91]"
+LOST_BY_POWER = "3: write z 1 [42, 43]\n3: read z -> 1 [47, 48]\n3: read z -> nil [92, 93]"
+LOST_BY_BOTH = f"{LOST_BY_KILL}\n{LOST_BY_POWER}"
+
+
+def after_kill_and_power(text: str, *entries: KnownFailure) -> TaskResult:
+    power = replace(KILL, kind="power", began=Nanos(60), ended=Nanos(70))
+    history = replace(history_of(text), faults=(KILL, power))
+    run = run_of(REGISTER, history)
+    return apply_known_failures(task_result(0, "invalid"), task(0), run, entries, Budget())
+
+
+@pytest.mark.parametrize(
+    ("text", "named", "missing"),
+    [
+        (LOST_BY_POWER, ("power",), ()),
+        (LOST_BY_POWER, ("power", "partition"), ()),
+        (LOST_BY_POWER, ("kill",), ("power",)),
+        (LOST_BY_KILL, ("power",), ("kill",)),
+        (LOST_BY_BOTH, ("power",), ("kill",)),
+        (LOST_BY_BOTH, ("kill", "power"), ()),
+        (LOST_BY_BOTH, ("pause",), ("kill", "power")),
+        (LOST, ("pause",), ("power",)),  # Either fault explains it, and this is the likelier one.
+    ],
+)
+def test_a_loss_is_known_only_after_the_faults_that_its_entry_names(
+    text: str, named: tuple[str, ...], missing: tuple[str, ...]
+) -> None:
+    result = after_kill_and_power(
+        text, KnownFailure(signature=LOST_WRITE, reason="x", faults=named)
+    )
+    assert (result.verdict, result.loss_causes) == ("invalid" if missing else "known", missing)
+    assert result.proposed == ((LOST_WRITE,) if missing else ())
+
+
+@pytest.mark.parametrize(("text", "verdict"), [(LOST_BY_POWER, "known"), (LOST_BY_KILL, "invalid")])
+def test_that_holds_for_the_signature_of_one_workload_too(text: str, verdict: str) -> None:
+    entry = KnownFailure(signature=after_kill_and_power(text).found, reason="x", faults=("power",))
+    assert after_kill_and_power(text, entry).verdict == verdict
 
 
 @pytest.mark.parametrize("checker", [REGISTER, TRANSACTIONS])

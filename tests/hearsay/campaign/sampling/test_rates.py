@@ -8,7 +8,7 @@ from hearsay import RunResult
 from hearsay.campaign.records import TOLERATED
 from hearsay.campaign.sampling.rates import RateLimits
 from hearsay.campaign.task import Task
-from hearsay.campaign.workers.job_runner import verdict_in_campaign
+from hearsay.campaign.workers.tolerance import verdict_in_campaign
 from hearsay.checker.verdicts.causes import Cause
 from hearsay.checker.verdicts.verdict import Inconclusive
 from hearsay.histories.history import History

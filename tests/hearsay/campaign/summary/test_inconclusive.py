@@ -229,3 +229,22 @@ def test_a_system_must_answer_many_calls_or_a_quarter_of_those_planned(
         f"hardly any answers were checked: db.py answered only {enough - 1} calls in total,"
         f" although {planned:,} were planned; it needs more time or more clients"
     ]
+
+
+@pytest.mark.parametrize(
+    ("injected", "ineffective", "used", "futile"),
+    [
+        ({"power": 3}, {"power": 3}, True, "power"),
+        ({"power": 3}, {"power": 2}, True, ""),
+        ({"power": 2}, {"power": 2}, True, ""),
+        ({"power": 3}, {"power": 3}, False, ""),
+        ({"disk:slow": 1, "disk:full": 3}, {"disk:full": 3}, True, "disk:full"),
+        ({"disk:slow": 1, "disk:fail-sync": 3}, {"disk:fail-sync": 3}, True, ""),
+    ],
+)
+def test_a_kind_that_applies_must_not_keep_missing_the_system(
+    injected: dict[str, int], ineffective: dict[str, int], futile: str, *, used: bool
+) -> None:
+    impact = Impact(injected=injected, ineffective=ineffective, used={Resource.FILES: used})
+    found = [reason.partition(";")[0] for reason in reasons(ran(sampled("kill"), impact=impact))]
+    assert found == ([f"none of 3 {futile} faults reached db.py"] if futile else [])

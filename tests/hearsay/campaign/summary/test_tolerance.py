@@ -10,7 +10,7 @@ from msgspec.structs import replace
 from hearsay import RunResult
 from hearsay.base.units import Nanos
 from hearsay.campaign.records import EXIT_CODES, NO_EFFECT
-from hearsay.campaign.workers.job_runner import verdict_in_campaign
+from hearsay.campaign.workers.tolerance import verdict_in_campaign
 from hearsay.checker.verdicts.causes import Cause
 from hearsay.checker.verdicts.verdict import Inconclusive
 from hearsay.histories.cluster.event import FaultBegan

@@ -15,6 +15,7 @@ from hearsay.nemesis.links.conditions import Cut
 from hearsay.nemesis.links.layer import UNIDENTIFIED
 from hearsay.nemesis.links.proxy.proxy_layer import ProxyLayer
 from tests.nemesis.links.proxy.cluster import DEADLINE_S, Peer, Server
+from tests.system_under_test.nodes.test_polling import until
 
 
 class Nodes:
@@ -83,12 +84,24 @@ async def test_an_unidentified_caller_crosses_no_cut_toward_its_target(
     lost = await nodes.dial(UNIDENTIFIED, "peer")
     lost.send(b"lost")
     evidence = await nodes.layer.lift([Link(source, "b")], Cut())
+    assert not nodes.layer.has_peer_traffic
     assert "could not identify the sender of 1 connection" in evidence.description
     await lost.is_reset()
     await nodes.layer.impose([Link("b", source)], Cut())
     (await nodes.dial(UNIDENTIFIED, "peer")).send(b"passes")
     await (await nodes.server.peer(0)).hears(b"passes")
-    assert not nodes.layer.has_peer_traffic
+    assert nodes.layer.has_peer_traffic
+
+
+@pytest.mark.parametrize(("source", "in_excess"), [("a", []), (CLIENTS, ["b"])])
+async def test_a_cut_says_if_it_may_have_hit_a_node_that_it_spares(
+    nodes: Nodes, source: str, in_excess: list[str]
+) -> None:
+    await nodes.layer.impose([Link(source, "b")], Cut())
+    assert not nodes.layer.hit_in_excess()
+    (await nodes.dial(UNIDENTIFIED, "peer")).send(b"lost")
+    await until(lambda: nodes.layer.counts(Link(UNIDENTIFIED, "b")).bytes_dropped > 0)
+    assert nodes.layer.hit_in_excess() == in_excess
 
 
 async def test_services_of_a_node_have_addresses_and_targets_of_their_own(nodes: Nodes) -> None:
