@@ -1,4 +1,4 @@
-"""Find mounts, and walk, fill and delete directories without entering a mount or a link.
+"""Find mounts, and walk and delete directories without entering a mount or a link.
 
 What is mounted below a directory is somebody else's. Comparing devices, as ``rm`` does, would
 miss a bind mount within one file system.
@@ -90,16 +90,6 @@ def remove_tree(directory: Path) -> None:
     clear_directory(directory)
     with suppress(OSError):
         directory.rmdir()
-
-
-def move_into(directory: Path, source: Path) -> None:
-    """Move the contents of ``source`` into a ``directory`` that ``clear_directory`` has emptied."""
-    mounted = mount_points_under(directory)
-    for entry in source.iterdir():
-        if not os.path.lexists(target := directory / entry.name):
-            entry.rename(target)
-        elif target not in mounted and target.is_dir() and not target.is_symlink():
-            move_into(target, entry)
 
 
 @lru_cache(maxsize=128)

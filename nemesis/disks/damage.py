@@ -18,7 +18,6 @@ from typing import Final
 
 from hearsay.base import mounts
 from hearsay.base.globs import matches, recursive_glob
-from hearsay.nemesis.disks.backup import Backup
 from hearsay.nemesis.evidence import Evidence
 from hearsay.system_under_test.interface.node_handle import HARNESS_FILES, SHARED_DIRECTORY
 
@@ -38,7 +37,11 @@ LISTED_FILES_MAX: Final = 3
 
 
 class DataFiles:
-    """The files of one node that hold its durable data."""
+    """The files of one node that hold its durable data.
+
+    Attributes:
+        is_damaged: Whether the files may hold damage, or something that was made from it.
+    """
 
     def __init__(
         self,
@@ -52,7 +55,7 @@ class DataFiles:
         self.patterns: Final = tuple(patterns)
         self._initial_sizes: dict[Path, int] = {}
         self._initial_mtimes_ns: dict[Path, int] = {}
-        self.backup: Final = Backup(self._directory, HARNESS_FILES)
+        self.is_damaged = False
 
     def record_baseline(self) -> None:
         """Record each file's data size, to recognize new data later; call before clients start."""
@@ -84,7 +87,7 @@ class DataFiles:
         return Evidence(f"zeroed {size:,} bytes {where}", effect=True)
 
     def _overwrite(self, path: Path, offset: int, content: bytes) -> None:
-        self.backup.prepare_for_damage()
+        self.is_damaged = True
         with path.open("r+b") as file:
             file.seek(offset)
             file.write(content)
@@ -97,7 +100,7 @@ class DataFiles:
         span = written[path]
         file = self._describe(path)
         offset = rng.choice(span[-TRUNCATED_BYTES_MAX:])
-        self.backup.prepare_for_damage()
+        self.is_damaged = True
         os.truncate(path, offset)
         lost = f"{span.stop - offset:,} bytes of data"
         return Evidence(f"cut off {lost} from byte {offset:,} of {file}", effect=True)
@@ -118,7 +121,7 @@ class DataFiles:
                 descriptions.append(
                     f"{self._describe(path)}, which differs from byte {offset:,} on"
                 )
-                self.backup.prepare_for_damage()
+                self.is_damaged = True
                 shutil.copyfile(copies[path], path)
         if not descriptions:
             return self._no_effect(glob)
@@ -131,17 +134,11 @@ class DataFiles:
     def wipe(self) -> Evidence:
         """Delete everything in the node's directory but its output."""
         sizes = [_size(path) for path in DataFiles(self._directory, ("**/*",)).find()]
-        self.backup.wipe()
+        output = [self._directory / name for name in HARNESS_FILES]
+        mounts.clear_directory(self._directory, keep=output)
+        self.is_damaged = False
         description = f"deleted all files: {len(sizes):,}, with {sum(sizes):,} bytes"
         return Evidence(description, effect=True)
-
-    def stamps(self) -> dict[Path, tuple[int, int]]:
-        """Return the size and the time of the last change of each file that is not Hearsay's."""
-        return {
-            path: (status.st_size, status.st_mtime_ns)
-            for path, status in mounts.walk(self._directory).items()
-            if stat.S_ISREG(status.st_mode) and relative_name(self._directory, str(path))
-        }
 
     def find(self, glob: str = "") -> list[Path]:
         """Return the non-empty files that match ``glob``, or else the system's globs, now.

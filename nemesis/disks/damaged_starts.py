@@ -1,17 +1,17 @@
-"""Start nodes whose files are damaged, and repair those that refuse to run.
+"""Start nodes whose files are damaged, and leave those down that refuse to run.
 
 A node may rightly exit with damaged files, or never become ready.  Without a sign of a bug, that is
-a *refusal*, and no crash.  The damage is then undone, so that the node can take part in the rest of
-the run with all its data.  If that does not help, or if the node may already have served with the
-damage, it stays down; the end of a later fault, or the healing, tries to start it again.
+a *refusal*, and no crash.  The node then stays down; the end of a later fault, or the healing,
+tries to start it again.
+
+The damage is never undone.  A node may acknowledge a peer's write before it finds the damage, in a
+way that we cannot see, and its old files would lack that write.
 """
 
 from __future__ import annotations
 
-import asyncio
 from collections.abc import Callable, Container, Mapping, Sequence
 from dataclasses import dataclass
-from enum import Enum, auto
 from typing import Final
 
 from hearsay.base.names import NodeId
@@ -26,23 +26,9 @@ from hearsay.system_under_test.nodes.run_channel import RunChannel
 from hearsay.system_under_test.programs.processes.child import UnexpectedExit
 from hearsay.system_under_test.programs.processes.errors import ProcessFailed
 
-# These times are guesses.
 DAMAGED_START_TIMEOUT_S: Final = 10.0
-"""A node with damaged files counts as refusing to start if it is not ready after this long."""
-UPTIME_MIN_S: Final = 1.0
-"""A node with damaged files must stay up for this many seconds to count as started.
-
-It may open its port first, and notice the damage and exit only afterwards.
-"""
+"""A node with damaged files counts as refusing if it is not ready after this long; a guess."""
 _LINE_MAX_CHARS: Final = 200
-
-
-class StartOutcome(Enum):
-    """What has become of a damaged node; in an *ordinary* start, a failure is a crash again."""
-
-    RUNNING = auto()
-    DOWN = auto()
-    NEEDS_ORDINARY_START = auto()
 
 
 @dataclass(slots=True)
@@ -68,7 +54,6 @@ class DamagedStarts:
         removed: Container[str],
         channel: RunChannel,
         skip_explained_alarms: Callable[[NodeId], None],
-        may_have_sent: Callable[[str, float], bool],
     ) -> None:
         self.absent: Final[set[str]] = set()
         self._nodes = nodes
@@ -77,14 +62,13 @@ class DamagedStarts:
         self._removed = removed
         self._channel = channel
         self._skip_explained_alarms = skip_explained_alarms
-        self._may_have_sent = may_have_sent
         self._log_patterns = nodes.guarded.system.logs
         self._start_attempts: dict[str, _StartAttempt] = {}
         self._start_messages: dict[NodeId, str | None] = {}
         """For each node that ``start_and_describe`` is starting, the latest report on that."""
 
     def is_damaged(self, node: str) -> bool:
-        return node in self._files and self._files[node].backup.is_damaged
+        return node in self._files and self._files[node].is_damaged
 
     async def start_and_describe(self, nodes: Sequence[NodeId]) -> Evidence:
         """End a fault: have ``Nodes`` start those that are down, which leads to ``start``."""
@@ -101,51 +85,24 @@ class DamagedStarts:
             descriptions.append(message or usual)
         return Evidence("; ".join(descriptions))
 
-    async def start(self, node: NodeId) -> StartOutcome:
-        """Start a node whose files are damaged, and undo the damage if it refuses."""
-        backup = self._files[node].backup
+    async def start(self, node: NodeId) -> bool:
+        """Start a node whose files are damaged; return ``False`` if it needs an ordinary start."""
         outlives = getattr(self._nodes.guarded.system, "outlives_removal", False)
         if node in self._removed and not outlives:
             # A removed node may exit whatever its files hold, so an exit would show no refusal.
-            self._accept_damage(node)
-            return StartOutcome.NEEDS_ORDINARY_START
+            self.absent.discard(node)
+            return False
 
         refusal = await self._try_start(node)
         if refusal is None:
-            self.report(node, f"{node} started despite its damaged files")
-            self._accept_damage(node)
-            return StartOutcome.RUNNING
-        if self._errors.fails_calls(node):
-            # The failing disk may be the cause instead of the damage, so the damage stays for now.
-            self.report(node, f"{node} does not start before its disk is repaired: {refusal}")
-            return StartOutcome.DOWN
-
-        if not await asyncio.to_thread(backup.repair):
-            return self._give_up(node, refusal)
-        self._report_refusal(node, f"{node} refused to start, so the damage was undone: {refusal}")
-        return await self._start_after_repair(node)
-
-    async def _start_after_repair(self, node: NodeId) -> StartOutcome:
-        if not self.is_damaged(node):
             self.absent.discard(node)
-            return StartOutcome.NEEDS_ORDINARY_START
-
-        # Some damage remains, so the node may rightly refuse again.
-        refusal = await self._try_start(node)
-        if refusal is not None:
-            return self._give_up(node, refusal)
-        self._accept_damage(node)
-        return StartOutcome.RUNNING
-
-    def _accept_damage(self, node: NodeId) -> None:
-        self._files[node].backup.accept_damage()
-        self.absent.discard(node)
-
-    def _give_up(self, node: NodeId, refusal: str) -> StartOutcome:
-        message = f"{node} does not start since its files were damaged, and stays down: {refusal}"
-        self.absent.add(node)
-        self._report_refusal(node, message)
-        return StartOutcome.DOWN
+            self.report(node, f"{node} started despite its damaged files")
+        elif self._errors.fails_calls(node):
+            # The failing disk may be the cause instead of the damage.
+            self.report(node, f"{node} does not start before its disk is repaired: {refusal}")
+        else:
+            self._leave_down(node, f"{node} refused its damaged files, and stays down: {refusal}")
+        return True
 
     def claims_exit(self, death: UnexpectedExit) -> bool:
         """Return whether the node has exited during ``_try_start``, which then judges that."""
@@ -161,16 +118,11 @@ class DamagedStarts:
         Raises:
             ProcessFailed: It crashed or broke an invariant, which is no refusal.
         """
-        files = self._files[node]
-        stamps, began_s = files.stamps(), asyncio.get_running_loop().time()
         self._start_attempts[node] = attempt = _StartAttempt()
-        was_ready, problem = False, None
+        problem = None
         try:
             await self._nodes.launch(node)
             problem = await self._await_ready(node, attempt)
-            if problem is None:
-                was_ready = True
-                await pause(UPTIME_MIN_S)
         except ProcessFailed as failure:
             attempt.exit = attempt.exit or failure
         finally:
@@ -179,13 +131,8 @@ class DamagedStarts:
         if problem is not None or attempt.exit:
             await self._nodes.kill_process(node)
             self._skip_explained_alarms(node)  # It may log why it refuses.
-            # A node may acknowledge a peer's write before it is ready, or a client's just after,
-            # and only then find the damage.  Its old files would lack that write.
-            may_have_answered = was_ready or self._may_have_sent(node, began_s)
-            if may_have_answered and files.stamps() != stamps:
-                files.backup.accept_damage()
         else:
-            self._nodes.admit_clients(node)  # Only now: their writes would prevent a repair.
+            self._nodes.admit_clients(node)
 
         if attempt.exit is not None:
             return self._describe_refusal(node, attempt.exit)
@@ -218,11 +165,8 @@ class DamagedStarts:
     def handle_late_refusal(self, node: NodeId, death: UnexpectedExit) -> None:
         """Leave a node down that noticed its damaged files only after it had started."""
         self._skip_explained_alarms(node)  # It may log why it refuses.
-        self.absent.add(node)
         reason = _summarize_failure(death.cause, death.last_log_lines)
-        self._report_refusal(
-            node, f"{node} exited with damaged files, too late for a repair: {reason}"
-        )
+        self._leave_down(node, f"{node} exited with damaged files, and stays down: {reason}")
 
     def report(self, node: NodeId, message: str) -> None:
         """Put ``message`` into the journal: at the end of the fault if that waits, or as a note."""
@@ -231,8 +175,9 @@ class DamagedStarts:
         else:
             self._channel.listener.on_note(message)
 
-    def _report_refusal(self, node: NodeId, message: str) -> None:
-        """Like ``report``, but a refusal always gets a note of its own, too."""
+    def _leave_down(self, node: NodeId, message: str) -> None:
+        """Go on without ``node``.  Unlike in ``report``, ``message`` always gets its own note."""
+        self.absent.add(node)
         self._channel.listener.on_note(message, "refusal")
         if node in self._start_messages:
             self._start_messages[node] = message

@@ -37,7 +37,7 @@ from hearsay.nemesis.conditions import Corruption, CrashMoment, DiskCondition, F
 from hearsay.nemesis.disks.bypasses import BypassDetector
 from hearsay.nemesis.disks.crash_points import CrashPoints
 from hearsay.nemesis.disks.damage import DataFiles
-from hearsay.nemesis.disks.damaged_starts import DamagedStarts, StartOutcome
+from hearsay.nemesis.disks.damaged_starts import DamagedStarts
 from hearsay.nemesis.disks.faulty_disk import FaultyDisk
 from hearsay.nemesis.disks.injected_errors import InjectedErrors
 from hearsay.nemesis.disks.power.power_supply import PowerSupply, stall_all_syncs
@@ -90,14 +90,8 @@ class Disks(NodeHooks):
         alarms: AlarmScanner,
         removed: Container[str],
         channel: RunChannel,
-        may_have_sent: Callable[[str, float], bool],
     ) -> None:
-        """Prepare for the ``planned`` faults.
-
-        Args:
-            removed: The nodes that are no members now.
-            may_have_sent: See ``Links.may_have_sent``.
-        """
+        """Prepare for the ``planned`` faults; the ``removed`` nodes are no members now."""
         self._nodes = nodes
         self._settings = nodes.guarded.system.files
         self._log_patterns = nodes.guarded.system.logs
@@ -134,7 +128,6 @@ class Disks(NodeHooks):
             removed=removed,
             channel=channel,
             skip_explained_alarms=self.skip_explained_alarms,
-            may_have_sent=may_have_sent,
         )
         self.absent: Final = self._damaged.absent
 
@@ -226,10 +219,9 @@ class Disks(NodeHooks):
 
     async def start(self, node: NodeId, start: Callable[[], Awaitable[None]]) -> None:
         """Start ``node`` by calling ``start``, and tolerate a failure that its disk explains."""
-        if self._damaged.is_damaged(node) and not self._nodes.is_running(node):
-            outcome = await self._damaged.start(node)
-            if outcome is not StartOutcome.NEEDS_ORDINARY_START:
-                return
+        may_refuse = self._damaged.is_damaged(node) and not self._nodes.is_running(node)
+        if may_refuse and await self._damaged.start(node):
+            return
 
         try:
             await start()
@@ -257,7 +249,7 @@ class Disks(NodeHooks):
     def handle_exit(self, death: UnexpectedExit) -> bool:
         """Return whether a fault of its disk explains why a node has exited."""
         node = NodeId(death.name)
-        self._stop_supplies(node)  # Its damaged files may be repaired at once.
+        self._stop_supplies(node)
         if self._damaged.claims_exit(death):
             return True
         if is_cpu_fault(death):

@@ -91,17 +91,6 @@ class LinkLayer(ABC):
         cuts = (active for active in self._active if isinstance(active.condition, Cut | Flapping))
         return any(link in cut.links for cut in cuts)
 
-    def may_have_sent(self, node: str, since_s: float) -> bool:
-        """Return whether ``node`` may have reached anyone after a time of the event loop's clock.
-
-        On a link that a fault slows down, it is unknown when the data were sent.
-        """
-        return any(
-            state.last_sent_s > since_s or not (state.is_passthrough or state.cut)
-            for link, state in self._states.items()
-            if link.source == node
-        )
-
     def expect_silence(self, node: str) -> None:
         """Record that ``node`` was just paused, so that it should send nothing from now on."""
         self._paused_at_s[node] = asyncio.get_running_loop().time()

@@ -80,15 +80,6 @@ class Links:
     def was_silent(self, node: str) -> bool | None:
         return self._layer.was_silent(node)
 
-    def may_have_sent(self, node: str, since_s: float) -> bool:
-        """Like ``LinkLayer.may_have_sent``, but also true if nodes can talk without being seen."""
-        if self._firewall.can_cut or self.describe_bypass():
-            return True
-        # Nodes that have never been seen to talk may do so through Unix sockets or files.
-        if len(self._nodes.all) > 1 and not self._layer.has_peer_traffic:
-            return True
-        return self._layer.may_have_sent(node, since_s)
-
     @property
     def has_peer_traffic(self) -> bool:
         """Return whether nodes have talked to each other, or may have behind a firewall."""

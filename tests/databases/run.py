@@ -128,10 +128,7 @@ TRIALS: Final = (
     Trial("--system redis --network hosts --workload set-full --faults partition", "lost-element"),
     Trial("--system redis --faults partition", "Stale read"),
     Trial("--system redis --workload append --faults partition", "incompatible-order"),
-    Trial(
-        "--system redis --nodes 1 --workload set-full"
-        " --faults power,crash:torn,damage:flip-bit --time 20"
-    ),
+    Trial("--system redis --nodes 1 --workload set-full --faults power,crash:torn --time 20"),
     Trial(
         "--system redis --nodes 1 --workload set-full --faults damage:truncate --time 10",
         "lost-element",

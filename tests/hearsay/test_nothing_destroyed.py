@@ -145,7 +145,6 @@ def test_disk_faults_damage_nothing_behind_a_link(tmp_path: Path, outside: Path)
     (node / "own").write_text("data " * 100)
     assert files.flip_bit(rng).effect
     assert files.truncate(rng, "wal/*").effect is False
-    assert files.backup.repair()
     assert files.wipe().effect
 
 
@@ -158,10 +157,6 @@ def test_nothing_is_damaged_or_deleted_through_a_mount(store: Path, outside: Pat
         files, rng = DataFiles(point.parents[1], ("**/*",)), random.Random(1)
         assert files.flip_bit(rng).effect is False
         (own := point.with_name("own")).write_text("data")
-        files.backup.prepare_for_damage()
-        own.unlink()
-        assert files.backup.repair()
-        assert own.read_text() == "data"
         assert files.wipe().effect
         assert not own.exists()
         run.delete_node_data()

@@ -261,7 +261,6 @@ class LiveSystem:
             alarms=self._alarms,
             removed=operator.removed,
             channel=self.channel,
-            may_have_sent=self._links.may_have_sent,
         )
         self._clocks = clocks = Clocks(self.names, faults)
         self._supervisors = Supervisors(self.disks.handlers, clocks.handlers)

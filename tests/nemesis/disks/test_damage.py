@@ -8,9 +8,8 @@ import os
 import random
 import re
 import signal
-import sys
 from collections.abc import AsyncIterator, Collection, Sequence
-from contextlib import asynccontextmanager
+from contextlib import asynccontextmanager, nullcontext
 from pathlib import Path
 
 import pytest
@@ -21,14 +20,13 @@ from hearsay.base.wall_clock import pause
 from hearsay.histories.calls.call import Add, Ok, Read
 from hearsay.histories.op import ProcessId
 from hearsay.nemesis.conditions import ReadOnly
-from hearsay.nemesis.disks import crash_points, damaged_starts
+from hearsay.nemesis.disks import crash_points
 from hearsay.nemesis.faults.damage import FlipBit, RestoreFile, TruncateFile, WipeDisk, ZeroBlock
 from hearsay.nemesis.faults.disk import CrashTorn, DiskFull, DiskReadOnly
 from hearsay.nemesis.faults.fault import Fault
 from hearsay.nemesis.faults.membership import RemoveNode
 from hearsay.nemesis.faults.target import All, AnyNode, Named
 from hearsay.nemesis.injection.inject import heal_all, inject, undo
-from hearsay.nemesis.links.layer import LinkLayer
 from hearsay.planning.system_file import load_system
 from hearsay.system_under_test.interface.definition import with_settings
 from hearsay.system_under_test.programs.processes.errors import ProcessFailed
@@ -101,18 +99,22 @@ async def test_damage_ends_before_the_last_write(tmp_path: Path, last_write: int
         assert ("of byte 0 of sets.log" in flipped.detail) == bool(last_write)
 
 
-async def test_a_node_that_refuses_damaged_files_gets_them_fixed(tmp_path: Path) -> None:
-    async with sets(tmp_path) as system:
-        flipped = await inject(FlipBit(All()), system.controls, random.Random(1))
+async def test_a_node_that_refuses_damaged_files_keeps_them_and_stays_down(tmp_path: Path) -> None:
+    async with sets(tmp_path, nodes=2) as system:
+        flipped = await inject(FlipBit(Named((NodeId("n0"),))), system.controls, random.Random(1))
         assert flipped.took_effect
         assert "flipped bit" in flipped.detail
+        # It may store a peer's write, in a way that no link shows, before it finds the damage.
+        (stored := system.nodes["n0"].directory / "acknowledged").write_text("a write")
+        damaged = stored.with_name("sets.log").read_bytes()
+
         did = await undo(flipped, system.controls)
         assert did.effect
-        assert did.description.startswith(
-            "n0 refused to start, so the damage was undone: n0 ended with"
-        )
+        assert did.description.startswith("n0 refused its damaged files, and stays down: n0 ended")
         assert did.description.endswith("is damaged"), "the node's last line"
-        assert await system.read(0) == tuple(ELEMENTS)
+        assert stored.read_text() == "a write"
+        assert stored.with_name("sets.log").read_bytes() == damaged
+        assert await system.settle(30) == Settling(summary="left down with damaged files: n0")
 
 
 class Fragile(SetsOnDisk):
@@ -128,15 +130,15 @@ class Fragile(SetsOnDisk):
 
 
 @pytest.mark.parametrize(
-    ("fault", "last_words", "refusal_count"),
+    ("fault", "last_words", "is_refusal"),
     [
-        (WipeDisk, "no data", 0),
-        (FlipBit, "panic: index out of range", 0),
-        (TruncateFile, "panic: bad checksum", 1),  # But not again, when its files are whole.
+        (WipeDisk, "no data", False),
+        (FlipBit, "panic: index out of range", False),
+        (TruncateFile, "panic: bad checksum", True),
     ],
 )
 async def test_a_node_that_does_not_start_is_dead_unless_it_refuses_damaged_files(
-    tmp_path: Path, fault: type[WipeDisk | FlipBit], last_words: str, refusal_count: int
+    tmp_path: Path, fault: type[WipeDisk | FlipBit], last_words: str, *, is_refusal: bool
 ) -> None:
     fragile, rng, refusals, deaths = Fragile(), random.Random(1), list[str](), list[object]()
     fragile.last_words = last_words
@@ -148,9 +150,9 @@ async def test_a_node_that_does_not_start_is_dead_unless_it_refuses_damaged_file
     async with Watched(fragile, 1, tmp_path, rng) as system:
         begin_run(system.channel, on_death=lambda *death: deaths.append(death), on_note=on_note)
         assert await system.add(0, *ELEMENTS)
-        with pytest.raises(ProcessFailed, match=last_words):
+        with nullcontext() if is_refusal else pytest.raises(ProcessFailed, match=last_words):
             await undo(await inject(fault(All()), system.controls, rng), system.controls)
-    assert (len(refusals), len(deaths)) == (refusal_count, 1)
+    assert (len(refusals), len(deaths)) == ((1, 0) if is_refusal else (0, 1))
     assert all(refusal.endswith(last_words) for refusal in refusals)
 
 
@@ -171,13 +173,10 @@ async def test_a_removed_node_may_refuse_its_damaged_files_too(tmp_path: Path) -
         did = await undo(
             await inject(FlipBit(n1), system.controls, rng, [removed]), system.controls
         )
-        assert (did.description.startswith("n1 refused to start"), deaths) == (True, [])
+        assert (did.description.startswith("n1 refused its damaged"), deaths) == (True, [])
 
 
-async def test_damage_is_not_fixed_because_a_broken_disk_keeps_the_node_down(
-    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
-) -> None:
-    monkeypatch.setattr(damaged_starts, "UPTIME_MIN_S", 0)
+async def test_a_node_that_a_broken_disk_keeps_down_has_not_refused(tmp_path: Path) -> None:
     async with sets(tmp_path, faults=[DiskReadOnly(All())]) as system:
         (node,) = system.names
         await system.disks.impose_on_disk(node, ReadOnly())
@@ -209,7 +208,6 @@ async def test_damage_hits_the_same_node_again(tmp_path: Path) -> None:
 async def test_a_lost_disk_makes_the_next_start_a_first_one(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(damaged_starts, "UPTIME_MIN_S", 0)
     async with sets(tmp_path) as system:
         kind, requested = type(system.guarded.system), list[Node]()
         command = kind.command
@@ -226,69 +224,6 @@ async def test_a_lost_disk_makes_the_next_start_a_first_one(
         ).effect
         assert [(node.starts, node.wipes) for node in requested] == [(0, 1)]
         assert await system.read(0) == ()
-
-
-@pytest.mark.parametrize(
-    ("writes", "outcome"), [(False, "the damage was undone"), (True, "stays down")]
-)
-async def test_old_files_do_not_come_back_once_a_ready_node_has_written(
-    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, outcome: str, *, writes: bool
-) -> None:
-    async with sets(tmp_path, checksums="no") as system:
-
-        async def die_once_ready(seconds: float) -> None:
-            if seconds != damaged_starts.UPTIME_MIN_S:
-                return await pause(seconds)
-            if writes:
-                with (system.nodes["n0"].directory / "sets.log").open("ab") as log:
-                    log.write(bytes(8))
-            raise ProcessFailed("n0 exited", ("bad checksum",), 1)
-
-        monkeypatch.setattr(damaged_starts, "pause", die_once_ready)
-        flipped = await inject(FlipBit(Named((NodeId("n0"),))), system.controls, random.Random(1))
-        assert outcome in (await undo(flipped, system.controls)).description
-
-
-class Writing(SetsOnDisk):
-    """At its first restart, n0 writes a file and refuses; it may first send a request to n1."""
-
-    sends = False
-
-    def command(self, node: Node) -> list[str]:
-        if node.starts != 1:
-            return super().command(node)
-        peer = tuple(node.address_of(list(node.members)[-1]).split(":"))
-        request = f"c = socket.create_connection({peer}); c.send(b'[1]\\n'); c.recv(1)"
-        steps = ("import socket", "open('new', 'w')", request if self.sends else "pass", "exit(1)")
-        return [sys.executable, "-c", "; ".join(steps)]
-
-
-@pytest.mark.parametrize(
-    ("nodes", "uses_links", "sends", "outcome"),
-    [
-        (1, False, False, "the damage was undone"),
-        (2, True, False, "the damage was undone"),
-        (2, True, True, "stays down"),
-        (2, False, False, "stays down"),
-    ],
-)
-async def test_old_files_do_not_come_back_once_a_node_has_written_and_talked(
-    tmp_path: Path,
-    monkeypatch: pytest.MonkeyPatch,
-    nodes: int,
-    outcome: str,
-    *,
-    uses_links: bool,
-    sends: bool,
-) -> None:
-    monkeypatch.setattr(LinkLayer, "has_peer_traffic", uses_links)
-    system = Writing()
-    system.sends = sends
-    async with Watched(system, nodes, tmp_path, random.Random(1)) as running:
-        begin_run(running.channel, on_death=lambda *_: None)
-        assert await running.add(0, *ELEMENTS)
-        flipped = await inject(FlipBit(Named((NodeId("n0"),))), running.controls, random.Random(1))
-        assert outcome in (await undo(flipped, running.controls)).description
 
 
 @pytest.mark.parametrize("fault", [FlipBit, TruncateFile])
@@ -309,7 +244,7 @@ async def test_a_damaged_node_may_die_later(
         )
         os.kill(system.pid("n1"), signal.SIGKILL)
         note = await asyncio.wait_for(notes.get(), 30)
-        assert note.startswith("n1 exited with damaged files, too late for a repair")
+        assert note.startswith("n1 exited with damaged files, and stays down")
         assert await system.settle(30) == Settling(summary="left down with damaged files: n1")
         assert await system.read(1) == tuple(ELEMENTS), "from n0"
 
@@ -346,7 +281,7 @@ async def test_a_node_cannot_write_while_its_disk_is_full(tmp_path: Path) -> Non
 
 @pytest.mark.parametrize(
     ("checksums", "code", "message"),
-    [("no", 1, "started despite its damaged files"), ("yes", 0, "refused to start")],
+    [("no", 1, "started despite its damaged files"), ("yes", 3, "refused its damaged files")],
 )
 def test_a_run_catches_a_store_without_checksums(
     tmp_path: Path, checksums: str, code: int, message: str

@@ -1,4 +1,4 @@
-"""File faults hit bytes that a storage engine depends on, and their damage can be undone."""
+"""File faults hit bytes that a storage engine depends on."""
 
 from __future__ import annotations
 
@@ -29,9 +29,7 @@ def log(node: Path) -> Path:
 
 
 @pytest.mark.parametrize("seed", range(20))
-def test_one_bit_is_flipped_in_what_was_written_and_can_be_flipped_back(
-    log: Path, node: Path, seed: int
-) -> None:
+def test_one_bit_is_flipped_in_what_was_written(log: Path, node: Path, seed: int) -> None:
     log.write_bytes(before := TEXT * 100)
     files = DataFiles(node, PATTERNS)
     files.record_baseline()
@@ -44,10 +42,7 @@ def test_one_bit_is_flipped_in_what_was_written_and_can_be_flipped_back(
     assert len(before) <= at < len(written) - PROTECTED_TAIL_BYTES
     assert did.effect
     assert f"of byte {at:,} of wal/0.wal" in did.description
-    assert files.backup.is_damaged
-    assert files.backup.repair()
-    assert log.read_bytes() == written + bytes(100_000)
-    assert not files.backup.is_damaged
+    assert files.is_damaged
 
 
 def test_a_running_node_may_remove_a_file_meanwhile(
@@ -85,6 +80,7 @@ def test_damage_that_finds_nothing_says_so(log: Path, node: Path, content: bytes
     files = DataFiles(node, PATTERNS)
     did = files.flip_bit(random.Random(1))
     assert did.effect is False
+    assert not files.is_damaged
     assert "has not written to any file" in did.description
     assert "'wal/*.wal' or '*.log'" in did.description
     assert (log.read_bytes() if log.exists() else None) == content
@@ -106,12 +102,10 @@ def test_a_block_that_holds_data_is_zeroed(log: Path, node: Path, seed: int) -> 
     did = files.zero_block(random.Random(seed))
     assert did.description.startswith(f"zeroed 4,096 bytes from byte {len(hole):,} of wal/0.wal")
     assert log.read_bytes() == written.replace(data, bytes(len(data)), 1)
-    assert files.backup.repair()
-    assert log.read_bytes() == written
 
 
 def test_data_are_cut_off_and_not_just_preallocated_space(log: Path, node: Path) -> None:
-    log.write_bytes(written := TEXT * 100 + bytes(100_000))
+    log.write_bytes(TEXT * 100 + bytes(100_000))
     files = DataFiles(node, PATTERNS)
     did = files.truncate(random.Random(1))
     size = log.stat().st_size
@@ -119,8 +113,6 @@ def test_data_are_cut_off_and_not_just_preallocated_space(log: Path, node: Path)
     assert did.description.startswith(
         f"cut off {1_100 - size:,} bytes of data from byte {size:,} of wal"
     )
-    assert files.backup.repair()
-    assert log.read_bytes() == written
 
 
 def test_an_older_copy_is_put_back_if_it_differs(log: Path, node: Path, tmp_path: Path) -> None:
@@ -137,79 +129,10 @@ def test_an_older_copy_is_put_back_if_it_differs(log: Path, node: Path, tmp_path
 def test_a_lost_disk_keeps_the_output_and_leaves_no_damage(log: Path, node: Path) -> None:
     log.write_bytes(TEXT)
     files = DataFiles(node, ("*.other",))
-    files.backup.prepare_for_damage()
+    files.is_damaged = True
     assert files.wipe().description == "deleted all files: 1, with 11 bytes"
     assert list(node.iterdir()) == [node / LOG_FILE]
-    assert not files.backup.is_damaged
-    assert not files.backup.repair()
-    assert list(node.parent.iterdir()) == [node]
-
-
-def test_what_a_refusing_node_has_written_is_taken_back(log: Path, node: Path) -> None:
-    log.write_bytes(TEXT * 100)
-    files = DataFiles(node, PATTERNS)
-    files.flip_bit(random.Random(1))
-    (marker := node / "CORRUPTED").touch()
-
-    assert files.backup.repair()
-    assert (log.read_bytes(), marker.exists()) == (TEXT * 100, False)
-
-
-@pytest.mark.parametrize("dropped", ["the rest of the file", "the next file", "its content"])
-def test_data_that_a_node_has_dropped_behind_the_damage_come_back(
-    log: Path, node: Path, dropped: str
-) -> None:
-    log.write_bytes(TEXT * 100)
-    (later := log.with_name("later")).write_bytes(TEXT)
-    files = DataFiles(node, PATTERNS)
-    files.zero_block(random.Random(1), "wal/0.wal")
-    if dropped == "the next file":
-        later.unlink()
-    elif dropped == "its content":
-        later.write_bytes(b"\xff" * len(TEXT))
-    else:
-        log.write_bytes(bytes(len(TEXT) * 100))
-
-    assert files.backup.repair()
-    assert (log.read_bytes(), later.read_bytes()) == (TEXT * 100, TEXT)
-    assert not files.backup.is_damaged
-
-
-def test_a_node_that_has_run_and_dropped_data_keeps_its_damage(log: Path, node: Path) -> None:
-    log.write_bytes(TEXT * 100)
-    (later := log.with_name("later")).write_bytes(TEXT)
-    files = DataFiles(node, PATTERNS)
-    files.flip_bit(random.Random(1), "wal/0.wal")
-    damaged = log.read_bytes()
-    files.backup.accept_damage()
-    later.unlink()
-
-    assert not files.backup.repair()
-    assert log.read_bytes() == damaged, "a log that looks whole would hide what is missing"
-
-
-def test_a_write_to_a_file_with_two_names_is_noticed_and_output_is_not(
-    log: Path, node: Path
-) -> None:
-    log.write_bytes(TEXT)
-    (node / "checkpoint").hardlink_to(log)
-    files = DataFiles(node, PATTERNS)
-    stamps = files.stamps()
-
-    (node / LOG_FILE).write_text("bad checksum")
-    assert files.stamps() == stamps
-    log.write_bytes(TEXT * 2)
-    assert files.stamps() != stamps
-
-
-def test_two_overwrites_in_a_row_are_both_undone(log: Path, node: Path) -> None:
-    log.write_bytes(TEXT * 100)
-    files = DataFiles(node, PATTERNS)
-    files.flip_bit(random.Random(1))
-    files.flip_bit(random.Random(2))
-
-    assert files.backup.repair()
-    assert log.read_bytes() == TEXT * 100
+    assert not files.is_damaged
 
 
 @pytest.mark.parametrize("glob", ["*.conf", "wal/*.conf", "wal/**"])
