@@ -35,6 +35,8 @@ def write_half(call: SystemCall, *, may_lose_power: bool) -> int:
         span = call.write_span(status.st_size)
         if span.whence == "unknown":
             return 0  # The data come from another file, so we cannot write them ourselves.
+        if call.overrides_append:
+            return 0  # Our part goes through its descriptor, and would land in another place.
         if span.is_durable and may_lose_power:
             return 0  # A power loss would drop our part, though the caller takes it for durable.
 

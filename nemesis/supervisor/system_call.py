@@ -87,6 +87,9 @@ _IOV_MAX: Final = 1024
 _RWF_SYNCS: Final = 2 | 4
 """``RWF_DSYNC`` and ``RWF_SYNC``."""
 _RWF_APPEND: Final = 0x10
+_RWF_NOAPPEND: Final = 0x20
+_RWF_KNOWN: Final = 0xFF
+"""The flags up to ``RWF_DONTCACHE``.  A later one may send the data anywhere."""
 _IOCB: Final = struct.Struct("=12xIH2xIQQq")
 """Of a ``struct iocb``: the flags, the operation, the descriptor, the data, length and offset."""
 _IOCBS_MAX: Final = 1 << 16
@@ -105,7 +108,8 @@ class WriteSpan(NamedTuple):
 
     Attributes:
         whence: How ``start`` is found: it is "given", or it is the descriptor's "position", or
-            the file's "end". It is "unknown" if the data come from another file.
+            the file's "end". It is "unknown" if the data come from another file, or if the call
+            has a flag that we do not know.
         is_durable: Whether the call returns only when the data are on the disk, as with O_DSYNC.
     """
 
@@ -241,8 +245,8 @@ class SystemCall:
                 return self.arguments[1]
             case "openat":
                 return self.arguments[2]
-            case "openat2" if self.arguments[2]:
-                return int.from_bytes(self.read(self.arguments[2], 8), sys.byteorder)
+            case "openat2":
+                return int.from_bytes(self._read_argument(self.arguments[2], 8), sys.byteorder)
             case "creat":
                 return os.O_WRONLY | os.O_CREAT | os.O_TRUNC
             case _:
@@ -259,15 +263,23 @@ class SystemCall:
             length = sum(count for _, count in self._iovecs())
 
         # The text begins like "pos: 512 flags: 0100002", and the flags are octal.
-        _, position, _, octal_flags, *_ = self.read_proc(f"fdinfo/{self.descriptor}").split()
-        flags = int(octal_flags, 8)
+        fields = self.read_proc(f"fdinfo/{self.descriptor}").split()
+        position, flags = int(fields[1]), int(fields[3], 8)
         is_durable = self.has_sync_flag or bool(flags & os.O_DSYNC)  # O_SYNC includes it.
-        if flags & os.O_APPEND or self._rwf_flags & _RWF_APPEND:
+        if copies_from_file or self._rwf_flags & ~_RWF_KNOWN:
+            return WriteSpan(position, length, "unknown", is_durable)
+
+        appends = flags & os.O_APPEND or self._rwf_flags & _RWF_APPEND
+        if appends and not self._rwf_flags & _RWF_NOAPPEND:
             return WriteSpan(size, length, "end", is_durable)
         if self.name.startswith("pwrite") and offset != -1:  # -1 means the present position.
             return WriteSpan(offset, length, "given", is_durable)
-        whence: Final = "unknown" if copies_from_file else "position"
-        return WriteSpan(int(position), length, whence, is_durable)
+        return WriteSpan(position, length, "position", is_durable)
+
+    @property
+    def overrides_append(self) -> bool:
+        """Whether this is a write that says itself, not by O_APPEND, whether it appends."""
+        return bool(self._rwf_flags & (_RWF_APPEND | _RWF_NOAPPEND))
 
     def data(self) -> bytes:
         """Return what a write takes from the caller's memory."""
@@ -368,10 +380,21 @@ class SystemCall:
 
     @property
     def _rwf_flags(self) -> int:
-        return self.arguments[5] if self.name == "pwritev2" or self.is_aio else 0
+        has_flags = self.name == "pwritev2" or self.is_aio
+        return ctypes.c_uint(self.arguments[5]).value if has_flags else 0
+
+    def _read_argument(self, address: int, size: int) -> bytes:
+        """Like ``read``, but return nothing for an address that the kernel is going to reject."""
+        try:
+            return self.read(address, size)
+        except OSError as error:
+            if error.errno not in (errno.EIO, errno.EINVAL):
+                raise
+            return b""
 
     def _iovecs(self) -> list[tuple[int, ...]]:
-        vector = self.read(self.arguments[1], _IOVEC.size * min(self.arguments[2], _IOV_MAX))
+        _, address, count, *_ = self.arguments
+        vector = self._read_argument(address, _IOVEC.size * min(count, _IOV_MAX))
         return list(_IOVEC.iter_unpack(vector[: len(vector) - len(vector) % _IOVEC.size]))
 
     def _find_paths(self) -> list[str]:

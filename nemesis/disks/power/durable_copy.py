@@ -1,12 +1,16 @@
 """What the disk certainly holds of one file: a copy that is brought up to date at each sync.
 
 1. A write through an O_DSYNC descriptor is a sync of the sectors that it covers, and of no others.
-   It also makes the file's size durable.
+   It also makes the earlier truncations, extensions and holes of the file durable.
 2. After a failed sync, Linux counts the pages that it could not write as clean. They can still be
    read, but later syncs skip them until they are written again (Rebello et al., ATC 2020).
 
 For example, a node writes A, syncs, and appends B. The sync calls ``update``, so the copy holds A.
 At a power loss, ``roll_back`` finds that the sectors of B differ from the copy, and discards them.
+
+We see a system call only before the kernel does, so we never learn whether it has succeeded. Its
+arguments may therefore make us copy more of the file, which is always safe: a disk may write at any
+time. But a power loss leaves only bytes and sizes that were *observed* in the file.
 
 An update compares the whole file, so each file has a *budget* of ``BYTES_PER_S``. A sync beyond
 that budget only marks the copy as *stale*, and the update is made later.
@@ -58,9 +62,9 @@ class DurableCopy:
         is_stale: The file was synced after the copy was made, so that it must not be rolled back.
     """
 
-    def __init__(self, path: Path, store: Path) -> None:
-        """Begin with an empty copy in the directory ``store``, where it has no name."""
-        self.pin_fd: Final = inodes.pin(path)
+    def __init__(self, pin_fd: int, store: Path) -> None:
+        """Take over ``pin_fd``; begin with an empty copy without a name in the folder ``store``."""
+        self.pin_fd: Final = pin_fd
         try:
             with tempfile.TemporaryFile(dir=store) as temp_file:
                 self._copy_fd = inodes.dup_high(temp_file.fileno())
@@ -68,8 +72,12 @@ class DurableCopy:
             os.close(self.pin_fd)
             raise
         self.is_stale = False
-        self._intact_until: int | None = None
-        """The lowest cut since the last sync; ``_END`` if it only grew, ``None`` if not resized."""
+        self._cut_to: int | None = None
+        """The smallest size that was observed, if that is below the size of the copy."""
+        self._extended_to = 0
+        """The size to which the file was observed to grow in one step, without being written."""
+        self._holes_from = _END
+        """The lowest offset at which a hole may have been punched."""
         self._may_skip = True
         """Whether a failed sync makes later ones skip its pages (rule 2)."""
         self._next_update_s = -math.inf
@@ -101,7 +109,8 @@ class DurableCopy:
 
         unspent_since_s = max(self._next_update_s, now_s - BURST_S)
         self._next_update_s = unspent_since_s + cost_bytes / BYTES_PER_S
-        self.is_stale, self._intact_until = False, None
+        self.is_stale = False
+        self._forget_resizes()
 
     def on_failed_sync(self) -> None:
         """Let later syncs skip the pages that are unsynced now."""
@@ -118,28 +127,39 @@ class DurableCopy:
             at, _ = self._skipped_pages.popitem()
             self._copy_range(range(at, at + PAGE_BYTES))
 
-    def before_resize(self, intact_until: int = _END) -> None:
-        """Note that the file will grow, or be cut or get a hole at the offset ``intact_until``."""
-        if self._intact_until is None or intact_until < self._intact_until:
-            self._intact_until = intact_until
+    def before_hole(self, offset: int) -> None:
+        """Note that data from ``offset`` on may be about to be replaced by zeros."""
+        self._holes_from = min(self._holes_from, offset)
+
+    def observe_resize(self, size_before: int) -> None:
+        """Note what a call that sets the size has made of ``size_before``, if anything."""
+        size = self._observe_size()
+        if size > size_before:
+            self._extended_to = size
+
+    def _observe_size(self) -> int:
+        size = os.fstat(self.pin_fd).st_size
+        smallest = os.fstat(self._copy_fd).st_size if self._cut_to is None else self._cut_to
+        if size < smallest:
+            self._cut_to = size
+        self._extended_to = min(self._extended_to, size)
+        return size
+
+    def _forget_resizes(self) -> None:
+        self._cut_to, self._extended_to, self._holes_from = None, 0, _END
 
     def before_write(self, call: SystemCall, span: WriteSpan) -> None:
         """Note a write that is about to be made."""
         self.copy_completed_writes(call.tid)
-        if span.is_durable and self._intact_until is not None:
-            # This write also makes the earlier change of the file's size durable.
-            os.ftruncate(self._copy_fd, os.fstat(self.pin_fd).st_size)
-            self._copy_range(range(self._intact_until, _END))
-            self._intact_until = None
+        self._observe_size()  # The write may hide a truncation that we could not tie to this file.
 
-        # Find the offsets that the write may touch. If it takes its data from another file, its
-        # place is "unknown", and it may touch any.
-        covered = range(span.start, span.start + span.length)
+        # Find the offsets that the write may touch. If its place is "unknown", those are all.
+        covered = range(max(0, span.start), span.start + span.length)
         if span.whence == "unknown":
             covered = range(_END)
         elif span.whence == "end" or (span.whence == "position" and self._in_flight):
             # Concurrent writes may shift each other, so each may touch anything after its start.
-            covered = range(span.start, _END)
+            covered = range(covered.start, _END)
             self._in_flight = {
                 other: range(extent.start, _END) for other, extent in self._in_flight.items()
             }
@@ -159,23 +179,34 @@ class DurableCopy:
         """
         done = [call for call in self._in_flight if call.tid == idle_thread or call.has_returned()]
         for call in done:
-            self._copy_range(self._in_flight.pop(call))
+            self._copy_durable_write(self._in_flight.pop(call))
+
+    def _copy_durable_write(self, covered: range) -> None:
+        # The resizes before the write are durable with it (rule 1).  So are those that came before
+        # we saw it return, because they may have destroyed its data.  Suppose that a log holds A,
+        # one thread appends B, and another empties the log: A alone must not come back.
+        size = self._observe_size()
+        changed_from = min(self._holes_from, _END if self._cut_to is None else self._cut_to)
+        if changed_from < _END or self._extended_to:
+            os.ftruncate(self._copy_fd, size)
+            self._copy_range(range(changed_from, size))
+            self._forget_resizes()
+        self._copy_range(covered)
 
     def roll_back(self, path: Path, torn: Tearing, rng: random.Random) -> Loss | None:
         """Leave at ``path`` what a power loss leaves; return ``None`` if all had been synced."""
         with inodes.force_open(path) as fd:
             for covered in (*self._in_flight.values(), *self._async_writes):
-                self._copy_range(covered)
+                self._copy_durable_write(covered)
             if _is_always_synced(fd):
                 return None
 
-            cut, synced_size = self._intact_until, os.fstat(self._copy_fd).st_size
-            if torn and cut is not None and cut < synced_size and rng.choice((True, False)):
+            size, synced_size = self._observe_size(), os.fstat(self._copy_fd).st_size
+            if torn and self._cut_to is not None and rng.choice((True, False)):
                 # The truncation may reach the disk before any new data.
-                os.ftruncate(self._copy_fd, cut)
-                synced_size = cut
+                os.ftruncate(self._copy_fd, self._cut_to)
+                synced_size = self._cut_to
 
-            size = os.fstat(fd).st_size
             changed = list(self._dirty_sectors(fd))
             if not changed and size == synced_size:
                 return None
@@ -184,7 +215,8 @@ class DurableCopy:
             survivors = choose_survivors(changed, synced_size, torn, rng)
             for offset in survivors:
                 inodes.write_at(self._copy_fd, os.pread(fd, SECTOR_BYTES, offset), offset)
-            os.ftruncate(self._copy_fd, surviving_size(synced_size, size, survivors))
+            new_size = surviving_size(synced_size, size, survivors, extended_to=self._extended_to)
+            os.ftruncate(self._copy_fd, new_size)
             inodes.mirror(self._copy_fd, fd)
         return Loss(lost_sectors=len(changed) - len(survivors), unsynced_sectors=len(changed))
 

@@ -9,6 +9,7 @@ file is *pinned*: we hold a descriptor of it, which keeps its content after its 
 from __future__ import annotations
 
 import os
+import shutil
 import stat
 from collections.abc import Callable, Collection, Iterator, Mapping
 from contextlib import suppress
@@ -62,11 +63,13 @@ class DurableEntries:
         self._durable |= self._stable_listings(self._pin_directories(self._root))
 
     def move(self, old: Path, new: Path) -> None:
-        """Note a rename that is about to happen."""
+        """Note a rename that is about to happen.  If it fails, more entries count as synced."""
         # Within one directory, a single sync covers both names anyway.
         if old.parent == new.parent or not new.is_relative_to(self._root):
             return
-        with suppress(FileNotFoundError, NotADirectoryError):  # The rename is going to fail.
+        if not (os.path.lexists(old) and new.parent.is_dir()):
+            return  # The rename is going to fail.
+        with suppress(FileNotFoundError, NotADirectoryError):  # Another thread was faster.
             if old.is_relative_to(self._root):
                 ends = [self._pin(path.parent) for path in (old, new)]
                 group = frozenset(ends).union(*(self._sync_groups.get(end, ()) for end in ends))
@@ -174,29 +177,32 @@ class DurableEntries:
                 yield path / name, child
                 yield from self._walk_durable(path / name, child, (*ancestors, inode))
 
-    def _survives(self, status: os.stat_result, wanted: Inode | None) -> bool:
+    @staticmethod
+    def _survives(status: os.stat_result, wanted: Inode | None) -> bool:
         """Return whether an entry stays, given the inode that its name had at the last sync."""
-        if stat.S_ISDIR(status.st_mode):
-            return wanted is not None and stat.S_ISDIR(os.fstat(self._pins[wanted]).st_mode)
         # Sockets and pipes are never rolled back.
-        is_tracked = stat.S_ISREG(status.st_mode) or stat.S_ISLNK(status.st_mode)
+        is_tracked = stat.S_IFMT(status.st_mode) in (stat.S_IFREG, stat.S_IFLNK, stat.S_IFDIR)
         return inode_of(status) == wanted or not is_tracked
 
     @staticmethod
     def _recreate(pin: int, path: Path, other_name: Path | None) -> None:
-        status = os.fstat(pin)
-        if stat.S_ISDIR(status.st_mode):
-            path.mkdir()
-        elif stat.S_ISLNK(status.st_mode):
+        """Bring a pinned entry back, with its owner, mode, times and extended attributes."""
+        status, source = os.fstat(pin), inodes.path_of(pin)
+        if stat.S_ISLNK(status.st_mode):
             path.symlink_to(os.readlink("", dir_fd=pin))
+            os.lchown(path, status.st_uid, status.st_gid)
+        elif stat.S_ISDIR(status.st_mode):
+            path.mkdir()
+            os.chown(path, status.st_uid, status.st_gid)
+            shutil.copystat(source, path)
         elif other_name is not None:
             path.hardlink_to(other_name)
         else:
             with (
-                inodes.force_open(inodes.path_of(pin)) as source,
-                inodes.open_fd(path, os.O_RDWR | os.O_CREAT | os.O_EXCL) as target,
+                inodes.force_open(source) as old,  # The mode protects extended attributes, too.
+                inodes.open_fd(path, os.O_RDWR | os.O_CREAT | os.O_EXCL) as new,
             ):
-                inodes.mirror(source, target)
-        os.lchown(path, status.st_uid, status.st_gid)
-        if not stat.S_ISLNK(status.st_mode):
+                inodes.mirror(old, new)
+                os.chown(path, status.st_uid, status.st_gid)
+                shutil.copystat(source, path)
             path.chmod(stat.S_IMODE(status.st_mode))

@@ -13,6 +13,7 @@ from pathlib import Path
 from typing import Final, TypeAlias
 
 from hearsay.nemesis.disks.power.torn_writes import SECTOR_BYTES
+from hearsay.nemesis.supervisor.system_call import SystemCall
 
 Inode: TypeAlias = tuple[int, int]
 """A file's device and inode numbers."""
@@ -40,6 +41,15 @@ def pin(path: Path) -> int:
         return dup_high(descriptor)
 
 
+def pin_descriptor(call: SystemCall) -> int:
+    """Like ``pin``, for the file behind the descriptor of ``call``, which may have no name."""
+    descriptor = call.open(os.O_PATH)
+    try:
+        return dup_high(descriptor)
+    finally:
+        os.close(descriptor)
+
+
 def dup_high(descriptor: int) -> int:
     """Return a duplicate with a high number, or raise ``OSError`` if those are used up.
 
@@ -65,14 +75,16 @@ def open_fd(path: Path, flags: int) -> Iterator[int]:
 
 @contextmanager
 def force_open(path: Path) -> Iterator[int]:
-    """Open a file of a dead node for reading and writing, even if its mode forbids that."""
-    mode = stat.S_IMODE(path.stat().st_mode)
+    """Open a dead node's file for reading and writing, whatever its mode; keep its times."""
+    status = path.stat()
+    mode = stat.S_IMODE(status.st_mode)
     path.chmod(mode | stat.S_IRUSR | stat.S_IWUSR)
     try:
         with open_fd(path, os.O_RDWR) as descriptor:
             yield descriptor
     finally:
         path.chmod(mode)
+        os.utime(path, ns=(status.st_atime_ns, status.st_mtime_ns))
 
 
 def mirror(source: int, target: int) -> int:

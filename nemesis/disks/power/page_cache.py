@@ -5,6 +5,7 @@
    says so.
 2. A file is watched from the moment before the node first opens it for writing. Comparing it with
    a copy finds all changes, also those through ``mmap``, so that most writes need no attention.
+   A new file is watched from before the node's next call, while it is still empty.
 3. The cache outlives the node's processes. What others change while the node is down is durable.
 4. The node's *data* are the files that it has written while it served, among those that the system
    declares as possible data. A loss has taken effect only if it could roll back every one of them,
@@ -13,14 +14,16 @@
 Each watched file has a *copy* (``DurableCopy``) of what it held at its last sync. If a file is
 synced too often, the update is put off; the copy is *stale* meanwhile, and cannot be used (rule 1).
 
-A node's life calls ``on_start`` and ``on_serving``; then ``open``, ``sync`` and the like for its
-system calls; and ``on_stop``. A power loss follows with ``discard_unsynced``.
+A node's life calls ``on_start`` and ``on_serving``; then, for each of its system calls, ``observe``
+and one of ``open``, ``sync`` and the like; and ``on_stop``. A power loss follows with
+``discard_unsynced``.
 """
 
 from __future__ import annotations
 
 import os
 import random
+import re
 import stat
 from collections import defaultdict
 from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
@@ -34,9 +37,18 @@ from hearsay.base.mounts import mount_points_under, walk
 from hearsay.nemesis.conditions import Tearing
 from hearsay.nemesis.disks.power.durable_copy import DurableCopy, Loss
 from hearsay.nemesis.disks.power.durable_entries import DurableEntries
-from hearsay.nemesis.disks.power.inodes import Inode, inode_of, try_lstat
+from hearsay.nemesis.disks.power.inodes import (
+    Inode,
+    inode_of,
+    path_of,
+    pin,
+    pin_descriptor,
+    try_lstat,
+)
 from hearsay.nemesis.evidence import Evidence
+from hearsay.nemesis.supervisor.system_call import SystemCall
 from hearsay.system_under_test.interface.node_handle import LOG_FILE, SHARED_DIRECTORY
+from hearsay.system_under_test.programs.processes.tree import find_writers
 
 _STALE: Final = "synced too often to be followed"
 _UNSEEN: Final = "not seen being opened"
@@ -49,6 +61,8 @@ OUTSIDE_ADVICE: Final = (
 )
 _STILL_POWERED: Final = "shared, and so rolled back only by a power loss of all nodes"
 _LISTED_FILES_MAX: Final = 4
+_UNNAMED: Final = re.compile(r"#\d+")
+"""The name by which /proc shows a file that was made with O_TMPFILE, also after it is linked."""
 
 
 class PageCache:
@@ -77,8 +91,10 @@ class PageCache:
         self._copies: dict[Inode, DurableCopy] = {}
         self._copy_errors: dict[Inode, str] = {}
         """The reason for each file of which no copy could be made."""
-        self._creating: set[Path] = set()
-        """The files that the node is about to create; they have no inode to watch yet."""
+        self._observers: dict[SystemCall, Callable[[], None]] = {}
+        """For each call whose effect may be still to come, a function that looks for it."""
+        self._unnamed: set[Inode] = set()
+        """The watched files that were made with O_TMPFILE, and may yet get their first name."""
         self._outside: set[Path] = set()
         """The files out of reach that the node has opened for writing."""
         self._written_data: set[Path] = set()
@@ -115,8 +131,8 @@ class PageCache:
         if not self._is_running:
             return
 
-        self.find_created()
-        self._creating.clear()
+        self.observe()
+        self._observers.clear()
         self._copy_completed_writes()
         self._stamps_at_stop = {inode: self._stamp(inode) for inode in self._copies}
         self._is_running = False
@@ -127,26 +143,48 @@ class PageCache:
         if self._entries is not None:
             self._entries.on_stop()
 
-    def open(self, path: Path, *, creates: bool) -> None:
-        """Note that the node is about to open ``path`` for writing."""
+    def observe_after(self, call: SystemCall, observer: Callable[[], None]) -> None:
+        """Have ``observe`` call ``observer``, until it has seen all that ``call`` has done."""
+        self._observers[call] = observer
+
+    @property
+    def awaits_effects(self) -> bool:
+        return bool(self._observers)
+
+    def observe(self, idle_thread: int | None = None) -> None:
+        """Look at what earlier calls have done; do this before any other call can hide that.
+
+        ``idle_thread`` is making another call, so its earlier ones have returned.
+        """
+        for call, observer in tuple(self._observers.items()):
+            # Ask first, and look afterwards: the call may return in between.
+            if call.tid == idle_thread or call.has_returned():
+                del self._observers[call]
+            observer()
+
+    def open(self, path: Path) -> None:
+        """Note that the node opens ``path`` for writing, and watch the file if there is one."""
         if not path.is_relative_to(self._directory):
             self._outside.add(path)
-        elif (status := try_lstat(path)) is not None:
-            self._watch(path, status, is_new=False)
-        elif creates and try_lstat(path.parent) is not None:
-            self._creating.add(path)
+        elif (status := try_lstat(path)) is not None and self._should_watch(status):
+            with self._drop_copy_on_error(inode_of(status)):
+                if self._is_in_directory(path):
+                    self._watch(inode_of(status), pin(path))
+                else:
+                    self._outside.add(path)
 
-    def find_created(self) -> None:
-        """Watch the files that have come into being; call this before noting any other call."""
-        for path in tuple(self._creating):
-            if (status := try_lstat(path)) is not None:
-                self._creating.remove(path)
-                self._watch(path, status, is_new=True)
+    def open_unnamed(self, call: SystemCall, status: os.stat_result) -> None:
+        """Watch the file that ``call`` is about to change, if it was made here with O_TMPFILE."""
+        if not (self._should_watch(status) and call.paths):
+            return
+        path = Path(call.paths[0])
+        with self._drop_copy_on_error(inode_of(status)):
+            if _UNNAMED.fullmatch(path.name) and self._is_in_directory(path):
+                self._watch(inode_of(status), pin_descriptor(call))
+                self._unnamed.add(inode_of(status))
 
     def rename_or_link(self, old: Path, new: Path, *, is_rename: bool) -> None:
         """Note that the node is about to rename or link a file."""
-        # What appears there now is not a new, empty file.
-        self._creating = {path for path in self._creating if not path.is_relative_to(new)}
         if old in self._outside:
             self._outside.add(new)
         if is_rename and self._entries is not None and self._is_in_directory(new):
@@ -190,6 +228,7 @@ class PageCache:
 
     def catch_up(self, *, force: bool = False) -> None:
         """Make the copies that were put off, and drop those of deleted files; call this often."""
+        self.observe()
         self.sync(filter(self.is_stale, self.watched), force=force)
         if not self._is_running:
             return
@@ -197,10 +236,17 @@ class PageCache:
         self._copy_completed_writes()
         if self._entries is not None:
             self._entries.forget_deleted()
+        self._unnamed = set(filter(self._may_get_a_name, self._unnamed))
         for inode in self.watched:
             may_return = self._entries is not None and inode in self._entries
-            if not may_return and self._status(inode).st_nlink == 0:  # It has no name any more.
+            if not (may_return or inode in self._unnamed or self._status(inode).st_nlink):
                 self._copies.pop(inode).close()
+
+    def _may_get_a_name(self, inode: Inode) -> bool:
+        """Return whether a file that was made with O_TMPFILE is still open, and has no name."""
+        if inode not in self._copies or self._status(inode).st_nlink:
+            return False
+        return bool(find_writers(os.getpid(), path_of(self._copies[inode].pin_fd)))
 
     def discard_unsynced(
         self, torn: Tearing, rng: random.Random, also_cut: Collection[Path] = ()
@@ -222,7 +268,8 @@ class PageCache:
             # A file that was just brought back has a new inode, but its copy is under the old one.
             inode = originals.get(present_inode, present_inode)
             if inode not in self._copies:
-                if path in self._written_data:
+                # If an older file has its name back, the data that were written there are gone.
+                if path in self._written_data and path not in undone:
                     skipped[self._copy_errors.get(inode, _UNSEEN)].append(path)
             elif has_name_outside:
                 skipped[_LINKED_OUTSIDE].append(path)
@@ -274,21 +321,17 @@ class PageCache:
         for inode in self.watched:
             self.change(inode, DurableCopy.copy_completed_writes)
 
-    def _watch(self, path: Path, status: os.stat_result, *, is_new: bool) -> None:
-        inode = inode_of(status)
-        if stat.S_ISREG(status.st_mode) and inode not in self._copies:
-            with self._drop_copy_on_error(inode):
-                if not self._is_in_directory(path):
-                    self._outside.add(path)
-                    return
-                copy = DurableCopy(path, self._directory.parent)
-                if inode_of(os.fstat(copy.pin_fd)) != inode:  # Another thread has just replaced it.
-                    copy.close()
-                    return
-                self._copies[inode] = copy
-                # A file that the node has just created keeps its empty copy: nothing is synced.
-                if not is_new:
-                    copy.update(self._clock())
+    def _should_watch(self, status: os.stat_result) -> bool:
+        return stat.S_ISREG(status.st_mode) and inode_of(status) not in self._copies
+
+    def _watch(self, inode: Inode, pin_fd: int) -> None:
+        """Begin to watch a file; what it holds now counts as durable."""
+        copy = DurableCopy(pin_fd, self._directory.parent)
+        if inode_of(os.fstat(pin_fd)) != inode:  # Another thread has just replaced it.
+            copy.close()
+            return
+        self._copies[inode] = copy
+        copy.update(self._clock())
 
     @contextmanager
     def _drop_copy_on_error(self, inode: Inode) -> Iterator[None]:

@@ -19,7 +19,7 @@ import random
 import re
 import stat
 import threading
-from collections.abc import Callable, Collection, Sequence
+from collections.abc import Collection, Sequence
 from functools import partial
 from pathlib import Path
 from typing import Final
@@ -77,6 +77,9 @@ They would let a node write those pages unseen (mmap), or expect to read what th
 """
 _FALLOC_FL_KEEP_SIZE: Final = 1
 """The only mode of ``fallocate`` that changes no data."""
+_FALLOC_SHIFTS: Final = 0x08 | 0x20
+"""The modes that move all data behind a range: FALLOC_FL_COLLAPSE_RANGE and _INSERT_RANGE."""
+_RENAME_EXCHANGE: Final = 2
 _SCRATCH: Final = re.compile(r"^/(proc/|sys/|dev/shm/sem\.)|/hsperfdata_|/__pycache__/|\.pyc$")
 """Files outside a node's directory that its runtime writes, and that hold no data."""
 _NO_IO_URING: Final = (
@@ -136,7 +139,10 @@ class PowerSupply:
         self._unnotified_fds: set[tuple[int, int | None]] = set()
         """The other descriptors of a file whose sync has failed, as (process, number)."""
         self._tracks_writes = False
-        """Whether all writes are examined. They matter once one may be durable, or a sync fails."""
+        """Whether all writes are examined.
+
+        They matter once one may be durable or go to a file without a name, or a sync has failed.
+        """
         self._is_losing_power = False
         """True from ``stall_syncs`` until the next start: the power is about to fail."""
         self._was_denied_access = False
@@ -161,7 +167,7 @@ class PowerSupply:
     def write_back(self) -> None:
         """Count the present contents of all files as durable, as if a long time had passed."""
         with self._lock:
-            self._cache.find_created()
+            self._cache.observe()
             self._cache.sync(self._cache.watched, force=True)
             self._is_serving = True
         self._cache.on_serving(utc_now())
@@ -203,7 +209,7 @@ class PowerSupply:
         with self._lock:
             self._unnotified_fds |= writers - {(call.pid(), call.descriptor)}
             self._tracks_writes = True
-            self._cache.find_created()
+            self._cache.observe(call.tid)
             self._cache.change(inode_of(status), DurableCopy.on_failed_sync)
 
     def handle(self, call: SystemCall) -> Decision:
@@ -212,11 +218,14 @@ class PowerSupply:
                 call.side_effect = SideEffect(_NO_IO_URING)
                 self._has_refused_io_uring = True
             return SyscallResult(errno.ENOSYS)
-        if call.name in WRITES and not (self._tracks_writes or call.has_sync_flag):
+        is_plain_write = call.name in WRITES and not (self._tracks_writes or call.has_sync_flag)
+        if is_plain_write and not self._cache.awaits_effects:
             return None
 
         with self._lock:
-            self._cache.find_created()
+            self._cache.observe(call.tid)
+            if is_plain_write:
+                return None
             try:
                 requests = list(call.requests())
                 if self._is_losing_power and any(map(self._must_wait, requests)):
@@ -257,6 +266,8 @@ class PowerSupply:
             return
         old, new = map(Path, call.paths[:2])
         self._cache.rename_or_link(old, new, is_rename=call.name in RENAMES)
+        if call.name == "renameat2" and call.arguments[4] & _RENAME_EXCHANGE:
+            self._cache.rename_or_link(new, old, is_rename=True)
         if (shared := self._shared) and new.is_relative_to(shared.directory):
             with shared._lock:  # noqa: SLF001  It is of this class.
                 self._cache.hand_over(old, shared._cache)  # noqa: SLF001
@@ -269,15 +280,26 @@ class PowerSupply:
 
         for path in map(Path, call.paths):
             if flags & _WRITE_FLAGS:
-                self._cache.open(path, creates=bool(flags & os.O_CREAT))
-                parent = self.directory.parent
-                if path.is_relative_to(parent):
-                    # For example, a write to "nodes/n1/data/log" adds "nodes/n1".
-                    self.opened_siblings.add(parent.joinpath(*path.relative_to(parent).parts[:1]))
-            if flags & os.O_TRUNC and (status := try_lstat(path)) is not None:
-                self._record_change(call, status)
-            if flags & os.O_DIRECT and (status := try_lstat(path)) is not None:
+                self._record_open_for_writing(path, flags)
+
+            if (status := try_lstat(path)) is None:
+                if flags & os.O_CREAT:
+                    self._cache.observe_after(call, partial(self._cache.open, path))
+                continue
+            if flags & os.O_TRUNC:
+                self._record_resize(call, status)
+            if flags & os.O_DIRECT:
                 self._cache.change(inode_of(status), DurableCopy.stop_skipping_pages)
+
+    def _record_open_for_writing(self, path: Path, flags: int) -> None:
+        self._cache.open(path)
+        if flags & os.O_TMPFILE == os.O_TMPFILE and path.is_relative_to(self.directory):
+            self._tracks_writes = True  # Only a write can lead us to a file that has no name.
+
+        parent = self.directory.parent
+        if path.is_relative_to(parent):
+            # For example, a write to "nodes/n1/data/log" adds "nodes/n1".
+            self.opened_siblings.add(parent.joinpath(*path.relative_to(parent).parts[:1]))
 
     def _record_sync(self, call: SystemCall) -> None:
         cache = self._cache
@@ -300,28 +322,35 @@ class PowerSupply:
         if not stat.S_ISREG(status.st_mode):
             return
 
-        update: Callable[[DurableCopy], None]
+        cache, inode = self._cache, inode_of(status)
+        cache.open_unnamed(call, status)
         match call.name, call.arguments:
             case name, _ if name in WRITES:
                 self._tracks_writes = True
                 span = call.write_span(status.st_size)
                 if span.is_durable:
-                    self._note_synced([inode_of(status)])
-                update = partial(DurableCopy.before_write, call=call, span=span)
+                    self._note_synced([inode])
+                cache.change(inode, partial(DurableCopy.before_write, call=call, span=span))
             case "fcntl", (_, command, *_) if command != fcntl.F_SETFL:
-                return  # The filter tests only bits of the command, so others get here, too.
+                pass  # The filter tests only bits of the command, so others get here, too.
             case "mmap" | "fcntl" | "fadvise64", _:  # These are the ``_CACHE_BYPASS_TRAPS``.
-                update = DurableCopy.stop_skipping_pages
+                cache.change(inode, DurableCopy.stop_skipping_pages)
+            case "fallocate", (_, mode, *_) if mode & _FALLOC_SHIFTS:
+                # Suppose that a synced log A B C becomes B C.  A mix of both, such as B B, would
+                # lose C.  Linux writes the data out first, and moves them in its journal.
+                cache.observe_after(call, partial(cache.sync, [inode], force=self._syncs_fail))
             case "fallocate", (_, mode, offset, *_) if mode & ~_FALLOC_FL_KEEP_SIZE:
-                update = partial(DurableCopy.before_resize, intact_until=offset)
-            case "fallocate", _:
-                update = DurableCopy.before_resize
-            case name, arguments:  # A truncation, or an open with O_TRUNC.
-                new_size = arguments[1] if name in ("truncate", "ftruncate") else 0
-                update = DurableCopy.before_resize
-                if new_size < status.st_size:
-                    update = partial(DurableCopy.before_resize, intact_until=new_size)
-        self._cache.change(inode_of(status), update)
+                self._record_resize(call, status)
+                cache.change(inode, partial(DurableCopy.before_hole, offset=offset))
+            case _:
+                self._record_resize(call, status)
+
+    def _record_resize(self, call: SystemCall, status: os.stat_result) -> None:
+        """Note a call that may set the size of a file; whether it does is observed afterwards."""
+        cache, inode = self._cache, inode_of(status)
+        cache.change(inode, partial(DurableCopy.copy_completed_writes, idle_thread=call.tid))
+        look = partial(DurableCopy.observe_resize, size_before=status.st_size)
+        cache.observe_after(call, partial(cache.change, inode, look))
 
     def _note_synced(self, files: Collection[Inode]) -> None:
         if self._is_serving and not self.has_synced_data:

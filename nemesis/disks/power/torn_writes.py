@@ -37,6 +37,14 @@ def choose_survivors(
     return overwritten + appended[: count - len(overwritten)]
 
 
-def surviving_size(synced_size: int, size: int, survivors: Sequence[int]) -> int:
-    """Return the size of a file after the loss; a truncation survives if any sector does."""
-    return min(size, max(synced_size, survivors[-1] + SECTOR_BYTES)) if survivors else synced_size
+def surviving_size(
+    synced_size: int, size: int, survivors: Sequence[int], *, extended_to: int
+) -> int:
+    """Return the size of a file after the loss; a resize survives if any sector does.
+
+    Writes let a file grow sector by sector, but ``ftruncate`` and ``fallocate`` do it in one step.
+    So a file that was ``extended_to`` 9,000 bytes, and then written, never ends up with 1,024.
+    """
+    if not survivors:
+        return synced_size
+    return min(size, max(synced_size, extended_to, survivors[-1] + SECTOR_BYTES))

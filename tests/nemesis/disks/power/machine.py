@@ -152,4 +152,4 @@ def machine_in(parent: Path, *before: Handler, **settings: Any) -> Iterator[Mach
     finally:
         supervisor.close()
         supply.close()
-    assert not failures
+    assert not failures, failures

@@ -28,7 +28,7 @@ class Log:
         self.cache.on_start(EPOCH)
 
     def open(self) -> None:
-        self.cache.open(self.path, creates=False)
+        self.cache.open(self.path)
 
     def fall_behind(self) -> None:
         self.open()

@@ -126,6 +126,15 @@ PATTERNS: dict[str, tuple[str, dict[str, bytes]]] = {
         "link(f'/proc/self/fd/{f}', 'a', src_dir_fd=open('.', O_RDONLY)); sync_name('.')",
         {"a": b"AA"},
     ),
+    "O_TMPFILE, never synced": (
+        "f = open('.', O_TMPFILE | O_RDWR); write(f, b'xx')\n"
+        "link(f'/proc/self/fd/{f}', 'a', src_dir_fd=open('.', O_RDONLY)); sync_name('.')",
+        {"a": b""},
+    ),
+    "O_DSYNC, then truncated": (
+        "f = new('a', b'A', O_DSYNC); write(f, b'B'); ftruncate(f, 0)",
+        {"a": b"AB"},
+    ),
     "sync_file_range": (
         "assert libc().sync_file_range(new('a', b'xx'), 0, 0, 7) == 0",
         {"a": b""},
@@ -290,6 +299,31 @@ def test_a_torn_loss_may_leave_a_file_empty_that_was_being_replaced(machine: Mac
         machine.cut(torn=True, seed=seed)
         left.add(machine.files()["old"])
     assert left == {b"old", b""}
+
+
+def test_a_file_without_a_name_is_watched_for_as_long_as_it_is_open(machine: Machine) -> None:
+    program = (
+        "f, g = (open('.', O_TMPFILE | O_RDWR) for _ in 'fg'); write(f, b'x'); write(g, b'x')\n"
+        "close(g); write(1, b'.'); read(0, 1); link(f'/proc/self/fd/{f}', 'a', src_dir_fd=f)"
+    )
+    with machine.running(*python(program)) as process:
+        assert process.stdout is not None
+        process.stdout.read(1)
+        machine.supply.catch_up()
+        assert len(machine.supply._cache.watched) == 1
+        process.communicate()
+    assert machine.cut() == Evidence(
+        "n0 lost 1 of 1 unsynced sectors of a", effect=True, lost_files=(("n0", "a"),)
+    )
+
+
+def test_a_torn_loss_never_mixes_data_from_before_and_after_a_shift(machine: Machine) -> None:
+    machine.run(
+        "import ctypes as c; f = synced('a', b'A' * 4096 + b'B' * 4096 + b'C' * 4096)\n"
+        "libc().fallocate(f, 8, c.c_long(0), c.c_long(4096))"  # Not every file system can.
+    )
+    machine.cut("sectors")
+    assert machine.files()["a"].endswith(b"B" * 4096 + b"C" * 4096)
 
 
 def test_only_the_named_files_are_hit(tmp_path: Path) -> None:

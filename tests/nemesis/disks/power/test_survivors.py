@@ -29,7 +29,8 @@ def test_a_random_tearing_leaves_gaps_only_in_what_was_overwritten() -> None:
 
 
 def test_a_file_is_as_long_as_its_survivors_need() -> None:
-    assert surviving_size(100, 1100, [A]) == 512
-    assert surviving_size(100, 1100, [C]) == 1100
-    assert surviving_size(2000, 1100, []) == 2000
-    assert surviving_size(2000, 1100, [A]) == 1100
+    assert surviving_size(100, 1100, [A], extended_to=0) == 512
+    assert surviving_size(100, 1100, [A], extended_to=900) == 900
+    assert surviving_size(100, 1100, [C], extended_to=0) == 1100
+    assert surviving_size(2000, 1100, [], extended_to=0) == 2000
+    assert surviving_size(2000, 1100, [A], extended_to=0) == 1100
