@@ -22,7 +22,6 @@ from dataclasses import dataclass, field
 from hashlib import sha256
 from pathlib import Path
 from threading import get_ident
-from typing import Final
 
 import msgspec
 
@@ -51,6 +50,7 @@ from hearsay.nemesis.schedules import schedule as schedules
 from hearsay.nemesis.schedules.schedule import Schedule
 from hearsay.options.options import DEFAULT_STORE, RunOptions
 from hearsay.store import own_runs
+from hearsay.store.full_disk import describe_full_disk
 from hearsay.store.record import RunRecord
 from hearsay.store.verdict_file import read_verdicts
 
@@ -60,9 +60,6 @@ CAMPAIGNS = "campaigns"
 """The store's subdirectory for campaigns."""
 SCHEDULES = "schedules"
 """Its subdirectory for schedules. All other subdirectories are named after workloads."""
-
-FREE_BYTES_MIN: Final = 32 << 20
-"""A run needs at least this much free space on the disk, in bytes; a guess."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -414,13 +411,8 @@ def _entries(path: Path) -> list[Path]:
 
 def _require_free_space(folder: Path) -> None:
     """Raise ``EnvironmentFailure`` now if the disk is nearly full, rather than in mid-run."""
-    free_bytes = shutil.disk_usage(folder).free
-    if free_bytes < FREE_BYTES_MIN:
-        raise EnvironmentFailure(
-            f"no space left for runs in {folder}:"
-            f" only {free_bytes / 2**20:.1f} MiB are free, and a run"
-            f" needs {FREE_BYTES_MIN >> 20}; 'hearsay runs --prune' deletes old runs"
-        )
+    if problem := describe_full_disk(folder):
+        raise EnvironmentFailure(problem)
 
 
 def make_unique_dir(parent: Path, stem: str) -> Path:

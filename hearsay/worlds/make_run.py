@@ -80,7 +80,7 @@ def make_run[P: Plan](
         is_worth_debugging = isinstance(result.overall, Invalid) or is_inconclusive
     except (HearsayError, HistoryError, OSError) as error:
         # A full disk shows as any error: in the user's code, at a node's start, or in a torn file.
-        if run is not None and (problem := describe_full_disk(run.path, ())):
+        if run is not None and (problem := describe_full_disk(run.path)):
             raise EnvironmentFailure(f"{problem} ({error})") from error
         raise
     except KeyboardInterrupt:

@@ -46,9 +46,6 @@ class LogFollower:
                     for listener in self.listeners:
                         listener(line)
 
-    def paths(self) -> Iterable[Path]:
-        return self._logs.values()
-
     def sizes(self) -> dict[str, int]:
         """Return the number of bytes in each log that exists, without reading any."""
         sizes = {}

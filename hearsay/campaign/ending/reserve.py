@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import errno
 import os
-import shutil
 from contextlib import suppress
 from pathlib import Path
 from typing import Final, Self
@@ -12,7 +11,6 @@ from typing import Final, Self
 from hearsay.base.errors import EnvironmentFailure
 from hearsay.base.files import wrap_os_errors, write_atomically
 from hearsay.store.full_disk import describe_full_disk
-from hearsay.store.store import FREE_BYTES_MIN
 
 SPARE_FILES: Final = 8
 """Four summaries and the kept failures need one each.  The others make room for the rest."""
@@ -67,13 +65,8 @@ class Reserve:
 
 def full_disk_error(store: Path) -> EnvironmentFailure | None:
     """Return the error that ends the campaign, if the disk has no room for another run."""
-    free_bytes = shutil.disk_usage(store).free
-    if free_bytes >= FREE_BYTES_MIN and not describe_full_disk(store, ()):
-        return None
-    return EnvironmentFailure(
-        f"no space left for runs in {store}: {free_bytes >> 20} MiB are free; make room, for"
-        " example with 'hearsay runs --prune'"
-    )
+    problem = describe_full_disk(store)
+    return EnvironmentFailure(problem) if problem else None
 
 
 def _allocate(spare: Path) -> None:

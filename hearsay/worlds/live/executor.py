@@ -165,6 +165,8 @@ class LiveRun(RunListener):
                     raise self._failure
                 if self._preemption is not None:
                     await self._preemption()
+            self._next_disk_check_ns = 0  # The last answers may have come from a full disk, too.
+            self._check_disk()
         finally:
             self._system.channel.end()
             nemesis.cancel()

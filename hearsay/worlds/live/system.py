@@ -11,6 +11,7 @@ from contextlib import ExitStack
 from pathlib import Path
 from typing import Any, Final, Self
 
+from hearsay.base.errors import EnvironmentFailure
 from hearsay.base.names import NodeId
 from hearsay.base.operating_system import cpu_count
 from hearsay.base.tasks import spawn, wait_all
@@ -27,7 +28,7 @@ from hearsay.nemesis.clocks.clocks import Clocks
 from hearsay.nemesis.conditions import CLIENTS
 from hearsay.nemesis.controls import Controls
 from hearsay.nemesis.disks.disks import Disks
-from hearsay.nemesis.faults.disk import CrashTorn, DiskFull, DiskReadOnly
+from hearsay.nemesis.faults.disk import CrashTorn, DiskReadOnly
 from hearsay.nemesis.faults.fault import Fault, kind_of
 from hearsay.nemesis.faults.process import CrashAt
 from hearsay.nemesis.injection.operator import Operator
@@ -36,7 +37,7 @@ from hearsay.nemesis.links.maelstrom.network import StdioNetwork
 from hearsay.nemesis.links.network import Network, NodeViews, ProxyNetwork
 from hearsay.nemesis.links.switch.hosts import HostNetwork
 from hearsay.nemesis.supervisor.supervisor import Supervisors
-from hearsay.store.full_disk import describe_full_disk
+from hearsay.store.full_disk import DiskMonitor
 from hearsay.system_under_test.interface.addresses import fixed_addresses, uses_hosts
 from hearsay.system_under_test.interface.definition import nodes_by_role
 from hearsay.system_under_test.interface.maelstrom_network import MaelstromNetwork
@@ -188,7 +189,6 @@ class LiveSystem:
         self._make_injectors(faults, rng, time_scale)
         self._targeted_resources = {resource_of(kind_of(fault)) for fault in faults}
         self._has_read_only_faults = any(isinstance(fault, DiskReadOnly) for fault in faults)
-        self._has_full_disk_faults = any(isinstance(fault, DiskFull) for fault in faults)
         self._settler = Settler(
             self.names,
             self.nodes,
@@ -214,6 +214,7 @@ class LiveSystem:
         """The connections that closed clients were still making, by their contact node."""
         self._first_clients: dict[ProcessId, RoutedClient] = {}
         self._set_up_ns = 0
+        self._disk_monitor = DiskMonitor(directory)
         self._was_disk_full = False
         self._disk_had_room_at = Nanos(0)
         self._watch_tasks: list[asyncio.Task[None]] = []
@@ -284,12 +285,14 @@ class LiveSystem:
     async def __aenter__(self) -> Self:
         try:
             self._logging.enter_context(logging_to(self._directory / "drivers.log"))
+            self._disk_monitor.start()
             self.guarded.open()
             self._poll_periodically(self._sample_cpu)
             await self._start_cluster()
             await self.nodes.run_setup()
             await self._await_self_restarting_nodes(is_setup_due=False)
             await self.disks.record_baseline()
+            self._disk_monitor.measure_need(node.directory for node in self.nodes.all)
             self._set_up_ns = monotonic_ns()
             for poll in (
                 self._report_alarms,
@@ -305,6 +308,8 @@ class LiveSystem:
             if isinstance(error, ProcessFailed):
                 cause = next(self.side_effects(self.names, self._clock.now()), None)
             await self.__aexit__()
+            if isinstance(error, ProcessFailed) and (problem := self._disk_monitor.check()):
+                raise EnvironmentFailure(f"{problem} ({error})") from error
             if cause is not None:
                 raise HarnessInterference(f"{error}\n{cause.description}") from error
             raise
@@ -373,6 +378,7 @@ class LiveSystem:
         try:
             await self.nodes.close()
         finally:
+            self._disk_monitor.close()
             self._supervisors.close()
             self.disks.close()
             self.assertions.close()
@@ -478,9 +484,7 @@ class LiveSystem:
         if self._was_disk_full:  # A node may never get over one failed write.
             return
 
-        # With a fault that fills the disk, a log cannot tell which disk is meant.
-        logs = () if self._has_full_disk_faults else self.logs.paths()
-        if text := describe_full_disk(self._directory, logs):
+        if text := self._disk_monitor.check():
             self._was_disk_full = True
             kind, since = InterferenceKind.FULL_DISK, self._disk_had_room_at
             yield Interference(time=now, kind=kind, since=since, until=FOREVER, description=text)

@@ -1,6 +1,6 @@
 from __future__ import annotations
 
-import shutil
+import os
 from dataclasses import replace
 from pathlib import Path
 
@@ -11,10 +11,12 @@ from hearsay.base.stored_data.formats import RUN
 from hearsay.checker.verdicts.causes import Cause
 from hearsay.checker.verdicts.verdict import Anomaly, Inconclusive, Invalid, Verdict, combine
 from hearsay.options.options import RunOptions
+from hearsay.store.full_disk import FREE_BYTES_MIN
 from hearsay.store.record import RunRecord
-from hearsay.store.store import FREE_BYTES_MIN, RunDirectory, RunStore
+from hearsay.store.store import RunDirectory, RunStore
 from hearsay.store.verdict_file import read_verdicts, write_verdicts
 from tests.checker.verdicts.verdicts import valid
+from tests.hearsay.store.test_full_disk import disk_with
 
 INVALID = Invalid(
     (Anomaly(kind="k", source="s", evidence=(1, 2), explanation="e", details=("d",)),)
@@ -77,11 +79,10 @@ def test_an_unwritable_store_is_the_environments_fault(tmp_path: Path) -> None:
 def test_a_full_disk_is_noticed_before_the_run(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    usage = shutil.disk_usage(tmp_path)
-    monkeypatch.setattr(shutil, "disk_usage", lambda _: usage._replace(free=FREE_BYTES_MIN - 1))
+    monkeypatch.setattr(os, "statvfs", lambda _: disk_with(FREE_BYTES_MIN - 1))
     with pytest.raises(EnvironmentFailure, match=r"no space left .* 'hearsay runs --prune'"):
         RunStore(tmp_path).create(record())
-    monkeypatch.setattr(shutil, "disk_usage", lambda _: usage._replace(free=FREE_BYTES_MIN))
+    monkeypatch.setattr(os, "statvfs", lambda _: disk_with(FREE_BYTES_MIN))
     RunStore(tmp_path).create(record())
 
 

@@ -245,4 +245,5 @@ def test_the_launcher_imports_nothing_heavy() -> None:
 async def test_what_a_python_node_prints_reaches_its_log_at_once(tmp_path: Path) -> None:
     system, _ = run_of(f"print('hello'){LISTENS}", tmp_path)
     async with system:
-        assert {path.read_text() for path in system.logs.paths()} == {"hello\n"}
+        logs = (node.directory / "server.log" for node in system.nodes.all)
+        assert {log.read_text() for log in logs} == {"hello\n"}

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import asyncio
-import os
 import random
 from collections.abc import Sequence
 from functools import partial
@@ -17,7 +16,6 @@ from hearsay.base.units import SECOND
 from hearsay.base.user_errors import UserCodeFailed
 from hearsay.histories.cluster.event import Completed, LagChecked, Note, NotRecovered
 from hearsay.nemesis.supervisor.supervisor import Supervisors
-from hearsay.store.full_disk import describe_full_disk
 from hearsay.worlds.live.settler import DEGRADED_SETTLING_S, REBOOTSTRAP_AFTER_S
 from hearsay.worlds.live.system import LiveSystem
 from tests.hearsay.worlds.live.virtual_cluster import Store, VirtualCluster, events_of
@@ -205,28 +203,3 @@ def test_a_cluster_is_bootstrapped_again_only_if_no_node_gets_ready(
     assert "not connected: n0: ready() returned False" in [
         event.text for event in events_of(run, Note)
     ]
-
-
-@pytest.mark.parametrize(
-    ("free_mib", "inodes", "free_inodes", "log", "is_full"),
-    [
-        (0, 9, 9, "", True),
-        (1, 9, 9, "all is well", False),
-        (9000, 9, 0, "", True),
-        (9000, 0, 0, "", False),  # Btrfs counts no inodes.
-        (4095, 9, 9, "write: No space left on device", True),
-        (4095, 9, 9, "Disk quota exceeded", True),
-        (4095, 9, 9, "ENOSPC", True),
-        pytest.param(4095, 9, 9, "ENOSPC" + "\n" * 20_000, False, id="long ago"),
-        (4096, 9, 9, "ENOSPC", False),
-    ],
-)
-def test_a_disk_is_full_if_it_says_so_or_if_a_node_finds_too_little_room(
-    tmp_path: Path, free_mib: int, inodes: int, free_inodes: int, log: str, *, is_full: bool
-) -> None:
-    (tmp_path / "log").write_text(log)
-    disk = os.statvfs_result((1, 1 << 20, 0, 0, free_mib, inodes, 0, free_inodes, 0, 255))
-    with pytest.MonkeyPatch.context() as patch:
-        patch.setattr(os, "statvfs", lambda _: disk)
-        text = describe_full_disk(tmp_path, [tmp_path / "missing", tmp_path / "log"])
-    assert f"has only {free_mib:,} MiB left" in text if is_full else not text

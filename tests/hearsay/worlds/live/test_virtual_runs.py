@@ -241,10 +241,10 @@ def test_a_full_disk_is_no_error_in_the_users_code(
 ) -> None:
     class Unwritten(Store):
         def command(self, node: Node) -> list[str]:
+            if is_full:
+                monkeypatch.setattr(os, "statvfs", lambda _: FULL_DISK)
             raise KeyError(node.name)
 
-    if is_full:
-        monkeypatch.setattr(os, "statvfs", lambda _: FULL_DISK)
     with pytest.raises(EnvironmentFailure if is_full else UserCodeFailed):
         virtual.run(Unwritten)
 
