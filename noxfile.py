@@ -67,6 +67,7 @@ STRESS: dict[str, list[tuple[str, ...]]] = {
     ],
     "differential": [(PYTHON, "-m", "tests.checker.transactions.differential")],
     "endurance": [(PYTHON, "-m", "tests.system_under_test.gossip_raft.runtime.endurance")],
+    "habits": [(PYTHON, "-m", "tests.habits")],
     "witness": [(PYTHON, "-m", "tests.witness"), (PYTHON, "-m", "tests.witness", "--image")],
 }
 SEARCHES = {"examples": "deep", "properties": "nightly", "definition": "quick"}
@@ -353,7 +354,7 @@ def stress(session: nox.Session) -> None:
     """Run the very long searches and experiments that belong to no tier; by default all of them.
 
     The first argument names one: examples, thresholds, properties, definition, differential,
-    endurance or witness.  Further arguments go to that test.
+    endurance, habits or witness.  Further arguments go to that test.
     """
     names = session.posargs[:1] or list(STRESS)
     if not set(names) <= STRESS.keys():

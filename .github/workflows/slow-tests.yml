@@ -70,9 +70,13 @@ jobs:
       - run: ./setup
       - run: .venv/bin/nox -s schedules
 
-  witness:
+  faults:
     runs-on: ubuntu-26.04
-    timeout-minutes: 45
+    timeout-minutes: 60
+    strategy:
+      fail-fast: false
+      matrix:
+        part: [witness, habits]
     steps:
       - uses: actions/checkout@3d3c42e5aac5ba805825da76410c181273ba90b1 # v7.0.1
         with:
@@ -82,7 +86,9 @@ jobs:
           python-version: "3.15"
       - run: sudo sysctl kernel.apparmor_restrict_unprivileged_userns=0
       - run: ./setup
-      - run: .venv/bin/nox -s stress -- witness
+      - env:
+          PART: ${{ matrix.part }}
+        run: .venv/bin/nox -s stress -- "$PART"
 
   databases:
     runs-on: ubuntu-26.04

@@ -60,10 +60,10 @@ from hearsay.system_under_test.nodes.user_code.threads import logging_to
 from hearsay.system_under_test.programs.hosts.host import HARNESS
 from hearsay.system_under_test.programs.images.image import Image
 from hearsay.system_under_test.programs.processes.errors import HarnessInterference, ProcessFailed
-from hearsay.system_under_test.programs.processes.tree import cpu_uses
+from hearsay.system_under_test.programs.processes.tree import cpu_uses, own_cpu_use
 from hearsay.workloads.client_options import Contact
 from hearsay.workloads.shapes import Answers
-from hearsay.worlds.live.monitors.starvation import Starvation
+from hearsay.worlds.live.monitors.starvation import HEARSAY, Starvation
 from hearsay.worlds.live.monitors.trigger_events import TriggerEventWatcher
 from hearsay.worlds.live.routing import ClientRouter, effective_routing
 from hearsay.worlds.live.settler import Settler
@@ -535,7 +535,8 @@ class LiveSystem:
         self._watch_tasks.append(spawn(watch()))
 
     async def _sample_cpu(self) -> None:
-        self.starvation.record(cpu_uses(self.nodes.root_pids()), self._clock.now())
+        uses = cpu_uses(self.nodes.root_pids()) | {HEARSAY: own_cpu_use()}
+        self.starvation.record(uses, self._clock.now())
 
     def usage_notes(self) -> Iterator[Note]:
         """Yield a note on each kind of planned faults that the nodes evaded, and a summary."""

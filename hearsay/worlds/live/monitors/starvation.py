@@ -1,4 +1,4 @@
-"""Tell whether a node is starved of CPU, which makes any system look slow.  No I/O."""
+"""Tell whether a node or Hearsay is starved of CPU, which makes any system look slow.  No I/O."""
 
 from __future__ import annotations
 
@@ -11,6 +11,9 @@ from hearsay.base.units import SECOND, Nanos
 from hearsay.histories.cluster.event import Interference, InterferenceKind
 from hearsay.system_under_test.programs.processes.tree import CpuUse
 
+HEARSAY: Final = "Hearsay"
+"""The name under which ``Starvation.record`` gets the ``own_cpu_use``."""
+
 SPAN_NS: Final = 4 * SECOND
 LACK_MAX_CORES: Final = 1 / 3
 """A node is starved if it gets this much less than it wants, over that span.  Both are guesses."""
@@ -21,7 +24,7 @@ class _Sample(NamedTuple):
 
     since: Nanos
     until: Nanos
-    wanted_cores: int
+    wanted_cores: float
     got_s: float
 
 
@@ -34,6 +37,8 @@ class Starvation:
 
     The kernel's own count of the waits would not do, since it ends with each thread, and a server
     may start one for each call.
+
+    Hearsay's own event loop counts like a node, because all messages between nodes wait for it.
 
     Args:
         cores: No node can get more than these, so it is not starved for wanting more.
@@ -50,7 +55,10 @@ class Starvation:
         for node in uses.keys() & self._last_uses.keys():
             # The count falls if the node was restarted meanwhile.
             got_s = max(0, uses[node].used_s - self._last_uses[node].used_s)
-            wanted = min(uses[node].runnable_threads, self._cores)
+            waited_s = uses[node].waited_s - self._last_uses[node].waited_s
+            wanted: float = min(uses[node].runnable_threads, self._cores)
+            if node == HEARSAY:  # It runs whenever it looks at itself, so the kernel must count.
+                wanted = (got_s + waited_s) * SECOND / max(1, now - self._last_time)
             samples = self._samples[node]
             samples.append(_Sample(self._last_time, now, wanted, got_s))
             while samples[0].until < now - SPAN_NS:
@@ -67,7 +75,8 @@ class Starvation:
                 continue
 
             span_ns = until - since
-            wanted = fmean(sample.wanted_cores for sample in samples)
+            spans_ns = [sample.until - sample.since for sample in samples]
+            wanted = fmean([sample.wanted_cores for sample in samples], spans_ns)
             got = sum(sample.got_s for sample in samples) * SECOND / span_ns
             # A node that has only just started has lacked nothing in the rest of the span.
             if (wanted - got) * min(1, span_ns / SPAN_NS) > LACK_MAX_CORES:

@@ -122,6 +122,7 @@ class VirtualCluster:
             listener = f"hearsay.nemesis.links.proxy.{module}.Listener"
             patch.setattr(listener, lambda *_: _NoListener(("127.0.0.1", next(ports))))
         patch.setattr("hearsay.worlds.live.system.cpu_uses", self._cpu_uses)
+        patch.setattr("hearsay.worlds.live.system.own_cpu_use", lambda: CpuUse(0, 0))
         # These only save time: fewer polls, no provenance, and no report.
         patch.setattr("hearsay.worlds.live.monitors.observer.POLL_INTERVAL_S", 0.1)
         patch.setattr("hearsay.store.provenance.git_commit", lambda: None)

@@ -6,7 +6,7 @@ import pytest
 
 from hearsay.base.units import SECOND, Nanos
 from hearsay.system_under_test.programs.processes.tree import CpuUse
-from hearsay.worlds.live.monitors.starvation import Starvation
+from hearsay.worlds.live.monitors.starvation import HEARSAY, Starvation
 
 
 def watched(threads: int, got_cores: float, seconds: float) -> Starvation:
@@ -39,3 +39,14 @@ def test_a_node_that_is_gone_counts_for_a_while_as_it_was_last_measured() -> Non
     starvation.record({}, Nanos(11 * SECOND))
     assert starvation.check(Nanos(12 * SECOND))
     assert starvation.check(Nanos(20 * SECOND)) is None
+
+
+@pytest.mark.parametrize(("waiting_share", "is_starved"), [(0.1, False), (0.5, True)])
+def test_hearsay_is_starved_if_its_own_thread_waits(
+    waiting_share: float, *, is_starved: bool
+) -> None:
+    starvation = Starvation(cores=2)
+    for second in range(6):
+        use = CpuUse(1, 0.2 * second, waiting_share * second)
+        starvation.record({HEARSAY: use}, Nanos(second * SECOND))
+    assert bool(starvation.check(Nanos(5 * SECOND))) == is_starved
