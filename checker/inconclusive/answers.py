@@ -10,6 +10,7 @@ from collections.abc import Sequence
 from typing import Final, final
 
 from hearsay.checker.liveness.fault_timeline import UndisturbedTimes
+from hearsay.checker.liveness.final_answers import check_final_calls
 from hearsay.checker.verdicts.causes import Cause
 from hearsay.checker.verdicts.reasons import reasons_of
 from hearsay.checker.verdicts.verdict import Anomaly, Inconclusive, Observations, Verdict, conclude
@@ -51,7 +52,7 @@ def check_answers(history: History, events: Sequence[Event] = ()) -> Verdict:
     The verdict is invalid if a client has raised ``MalformedAnswer``.  It is inconclusive if:
 
     1. The final reads did not finish, so that it is unknown which data survived.
-    2. Final reads were made, but none was answered.
+    2. Final reads were made, but none was answered, or no node answered one of them.
     3. Some kind of call was made but never answered, however many others succeeded.
     4. Most calls got no definite answer although no fault disturbed them.  Only the journal
        ``events`` says when such calls were given up.
@@ -68,6 +69,8 @@ def check_answers(history: History, events: Sequence[Event] = ()) -> Verdict:
         undecided = unfinished
     elif never_answered := _check_never_answered(history, answered_kinds):
         undecided = never_answered
+    elif unanswered := check_final_calls(history, events):
+        undecided = unanswered
     else:
         undecided = _check_mostly_unanswered(history, events)
 

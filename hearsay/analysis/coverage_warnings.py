@@ -14,7 +14,6 @@ from operator import attrgetter
 from typing import Final, NamedTuple
 
 from hearsay.base.units import SECOND
-from hearsay.checker.by_workload.total_queue import failed_dequeue_warnings
 from hearsay.checker.inconclusive.fault_outcomes import fault_outcomes
 from hearsay.checker.liveness.fault_timeline import UndisturbedTimes
 from hearsay.checker.verdicts.reasons import reasons_of
@@ -32,7 +31,6 @@ from hearsay.histories.history import FaultWindow, History
 from hearsay.histories.journal.pairing import UNFINISHED
 from hearsay.histories.op import Op
 from hearsay.histories.text.formatting import format_count, list_names
-from hearsay.histories.text.notation import describe_call
 from hearsay.options.options import RunOptions
 from hearsay.options.workload_file import client_options_of
 from hearsay.store.record import RunRecord
@@ -118,8 +116,6 @@ def coverage_warnings(
         *WarningKind.UNAVAILABLE.of(_unavailable_during_faults(survivable, calls)),
         *WarningKind.MISSING_POLLS.of(note.text for note in notes if note.topic == "polls"),
         *WarningKind.STUCK_CLIENTS.of(note.text for note in notes if note.topic == "clients"),
-        *WarningKind.FAILED_DEQUEUES.of(failed_dequeue_warnings(history)),
-        *WarningKind.UNANSWERED_FINAL_CALLS.of(_unanswered_final_calls(history)),
     ]
 
 
@@ -189,18 +185,6 @@ def _unknown_outcomes(fault_free_calls: Sequence[Op]) -> Iterator[str]:
 
 def _with_code(ops: Sequence[Op], code: Code) -> Iterator[Op]:
     return (op for op in ops if not isinstance(op.outcome, Ok) and op.outcome.code is code)
-
-
-def _unanswered_final_calls(history: History) -> Iterator[str]:
-    """Warn if some final calls were never answered; if none was, the verdict says so."""
-    finals = [op for op in history.through_final_reads() if op.invoked >= history.last_reads_from]
-    answered = {describe_call(op.call) for op in finals if isinstance(op.outcome, Ok)}
-    failed = tuple(op for op in finals if describe_call(op.call) not in answered)
-    if answered and failed:
-        yield (
-            f"some final calls were never answered, such as {describe_call(failed[0].call)}, so a"
-            f" loss may go unnoticed; most frequent reason: {reasons_of(History(failed))[0].text}"
-        )
 
 
 def _invoked_in(span: _Span, calls: Sequence[Op]) -> Sequence[Op]:

@@ -21,6 +21,7 @@ class WarningKind(Enum):
     MISSING_POLLS = "missing polls"
     CONTRADICTING_POLLS = "contradicting polls"
     STUCK_CLIENTS = "stuck clients"
+    # Only the summaries of older campaigns have the next two.
     FAILED_DEQUEUES = "failed dequeues"
     UNANSWERED_FINAL_CALLS = "unanswered final calls"
     NO_FAILOVER = "no failover"

@@ -12,13 +12,14 @@ from hearsay.analysis.checker_choice.check_spec import CheckOptions, check_spec_
 from hearsay.base.units import Nanos
 from hearsay.checker.by_workload.bank import BankChecker
 from hearsay.checker.by_workload.counter import CounterChecker
+from hearsay.checker.by_workload.log import LogChecker
 from hearsay.checker.by_workload.sets import SetFullChecker
-from hearsay.checker.by_workload.total_queue import TotalQueueChecker, failed_dequeue_warnings
+from hearsay.checker.by_workload.total_queue import TotalQueueChecker
 from hearsay.checker.interface.base import Budget, Checker
 from hearsay.checker.verdicts.verdict import Inconclusive, Invalid, Valid, Verdict
 from hearsay.histories.calls.call import Add, Call, Dequeue, Enqueue, Increment, Ok, Read
 from hearsay.histories.history import History
-from hearsay.histories.op import FOREVER
+from hearsay.histories.op import FOREVER, replace_fields
 from hearsay.histories.text.notation_parser import parse_history
 from tests.ops import op_of
 
@@ -351,18 +352,48 @@ def test_a_run_that_drains_no_queue_cannot_vouch_for_what_is_inside(
 
 
 @pytest.mark.parametrize(
-    ("dequeues", "is_warned"),
+    ("second", "expected"),
     [
-        ("0: dequeue q -> 1 [0, 1]\n0: dequeue q: failed (empty) [6, 7]", True),
-        ("0: dequeue q: failed (no leader) [0, 1]\n0: dequeue q -> 1 [6, 7]", False),
-        ("0: dequeue q: nothing [0, 1]\n0: dequeue q: failed (no leader) [6, 7]", False),
+        pytest.param("2: read c -> 47 [22, 23]", Valid, id="they agree"),
+        pytest.param("2: read c -> 40 [22, 23]", Invalid, id="they differ"),
+        pytest.param(
+            "3: increment c 1 [19, 30]\n2: read c -> 48 [22, 23]", Valid, id="an increment goes on"
+        ),
     ],
 )
-def test_a_client_is_suspected_if_a_final_dequeue_failed_and_none_found_the_queue_empty(
-    dequeues: str, *, is_warned: bool
+def test_the_final_reads_of_a_counter_must_agree(second: str, expected: type) -> None:
+    increments = "0: increment c 40 [0, 1]\n4: increment c 7: unknown [2, ?]"
+    history = parse_history(f"{increments}\n1: read c -> 47 [20, 21]\n{second}")
+    run = replace(history, last_reads_from=Nanos(20))
+    assert isinstance(CounterChecker().check(run, Budget()), expected)
+
+
+@pytest.mark.parametrize(("early", "expected"), [(0, Valid), (5000, Invalid)])
+def test_an_early_read_in_a_file_may_be_stale_but_not_invented(early: int, expected: type) -> None:
+    reads = f"1: read c -> {early} [2, 3]\n2: read c -> 6 [4, 5]"
+    history = parse_history(f"0: increment c 6 [0, 1]\n{reads}")
+    *others, last = history.ops
+    marked = replace(history, ops=(*others, replace_fields(last, final=True)))
+    assert isinstance(CounterChecker().check(marked, Budget()), expected)
+
+
+@pytest.mark.parametrize(
+    ("reads", "expected"),
+    [
+        pytest.param([(0, 1), (2, 3, 4)], Valid, id="2 was compacted"),
+        pytest.param([(0, 1), (4,)], Valid, id="all later ones were compacted"),
+        pytest.param([(0, 1), (2, 4)], Inconclusive, id="2 and 3 do not both fit"),
+        pytest.param([(1, 2, 4)], Invalid, id="3 is lost after a compacted part"),
+        pytest.param([(0, 1, 2)], Inconclusive, id="the end was not read"),
+    ],
+)
+def test_a_log_may_compact_entries_before_anybody_reads_them(
+    reads: list[tuple[int, ...]], expected: type
 ) -> None:
-    run = replace(parse_history(dequeues), last_reads_from=Nanos(6))
-    assert any(failed_dequeue_warnings(run)) == is_warned
+    lines = [f"0: txn log {{ append log {entry} }}" for entry in (1, 2, 3, 4)]
+    lines += (f"1: read log -> {list(answer)}" for answer in reads)
+    history = parse_history("\n".join(f"{line} [{at}, {at}]" for at, line in enumerate(lines)))
+    assert isinstance(LogChecker().check(history, Budget()), expected)
 
 
 def test_only_a_strict_checker_vouches_for_freshness_or_single_delivery() -> None:

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import json
 from collections.abc import Callable, Sequence
-from dataclasses import replace
 from pathlib import Path
 from typing import Any
 
@@ -13,7 +12,7 @@ from msgspec import structs
 
 from hearsay.analysis.coverage_warnings import coverage_warnings
 from hearsay.base.units import SECOND, Nanos
-from hearsay.histories.calls.call import Code, Dequeue, Failed, Ok, Outcome, Write
+from hearsay.histories.calls.call import Code, Failed, Ok, Write
 from hearsay.histories.cluster.event import (
     Completed,
     Event,
@@ -27,9 +26,8 @@ from hearsay.histories.cluster.event import (
 )
 from hearsay.histories.history import History
 from hearsay.histories.journal.journal import JournalWriter, read_journal
-from hearsay.histories.journal.pairing import history_of, pair_events
+from hearsay.histories.journal.pairing import history_of
 from hearsay.histories.op import ProcessId
-from hearsay.histories.text.notation_parser import parse_history
 from hearsay.options.options import RunOptions
 from hearsay.store.provenance import new_record
 from hearsay.store.run_warnings import WarningKind
@@ -91,33 +89,6 @@ def test_shortfall_that_a_fault_explains_needs_no_warning(tmp_path: Path) -> Non
     assert warnings_of(run) == []
     assert warnings_of(stored(tmp_path, is_made=lambda at: not 6 < at < 10)) == []
     assert warnings_of(stored(tmp_path, rate_hz=24)) == []
-
-
-@pytest.mark.parametrize(("when_empty", "is_warned"), [(Failed("empty"), True), (Ok(), False)])
-def test_dequeues_that_fail_at_an_empty_queue_get_a_hint(
-    when_empty: Outcome, *, is_warned: bool
-) -> None:
-    events: list[Event] = [JournalHeader(), Note(time=Nanos(0), text="", topic="main-phase")]
-    for op, outcome in enumerate((Ok(1), when_empty)):
-        time, process = Nanos(op), ProcessId(0)
-        events.append(Invoked(time=time, op=op, process=process, call=Dequeue("q")))
-        events.append(Completed(time=time, op=op, process=process, outcome=outcome, node="n0"))
-    events.append(Note(time=Nanos(2), text="", topic="main-phase"))
-    of_run = new_record(RunOptions(seed=1, system="x.py"), "hearsay run", (), 0)
-    history = replace(pair_events(events), last_reads_from=Nanos(1))
-    kinds = [warning.kind for warning in coverage_warnings(of_run, events, history)]
-    assert (WarningKind.FAILED_DEQUEUES in kinds) == is_warned
-
-
-@pytest.mark.parametrize(("key", "is_warned"), [("a", False), ("b", True)])
-def test_a_final_call_that_is_never_answered_is_reported(key: str, *, is_warned: bool) -> None:
-    history = parse_history(f"0: read {key}: failed [3, 4]\n1: read a -> 1 [5, 6]")
-    events = [Note(time=Nanos(time), text="", topic="main-phase") for time in (0, 1)]
-    of_run = new_record(RunOptions(seed=1, system="x.py"), "hearsay run", (), 0)
-    warnings = coverage_warnings(of_run, events, replace(history, last_reads_from=Nanos(2)))
-    assert (
-        any(warning.kind is WarningKind.UNANSWERED_FINAL_CALLS for warning in warnings) == is_warned
-    )
 
 
 def test_a_missed_rate_is_reported(tmp_path: Path) -> None:
@@ -290,11 +261,3 @@ def test_more_clients_are_advised_only_if_they_would_reach_the_silent_nodes(
     warning = "n1, n2 answered nothing, because no client was assigned to them; raise --concurrency"
     found = texts_of(WarningKind.SILENT_NODE, calls("write x 1 @1"), **changes)
     assert found == [warning] * is_warned
-
-
-@pytest.mark.parametrize(("other", "is_warned"), [("read b -> 1", True), ("read b: failed", False)])
-def test_if_no_final_call_is_answered_that_is_left_to_the_verdict(
-    other: str, *, is_warned: bool
-) -> None:
-    history = replace(calls(f"read a: failed @11, {other} @12"), last_reads_from=Nanos(11 * SECOND))
-    assert bool(texts_of(WarningKind.UNANSWERED_FINAL_CALLS, history)) == is_warned
