@@ -51,10 +51,11 @@ def describe_recovery_timeout(timeout_ns: int) -> str:
 
 
 def _symptom(failure: NotRecovered) -> str:
+    if failure.key:
+        return "a lock" if failure.kind else "some keys"
     if failure.serving > 0:
         return "some nodes"
-    fails_on_all_keys = bool(failure.kind)  # Otherwise ``failure.key`` says on which it fails.
-    if fails_on_all_keys and failure.service:
+    if failure.kind and failure.service:
         return failure.service  # All reads failed, or all writes.
     return "some keys"
 
@@ -88,7 +89,17 @@ def _details(failure: NotRecovered, failed_calls: Sequence[Completed]) -> Iterat
         where = f" at {join_names(reason.nodes)}" if reason.nodes else ""
         yield f"the last calls{where} ended with: {reason.text}"
 
-    if failure.serving > 0:
+    if failure.key and failure.kind:
+        yield (
+            "this lock should be free: each of its holders has released it, or was killed and"
+            " cannot release it; if its lease may last longer, raise recovery_timeout_s"
+        )
+    elif failure.key and failure.serving > 0:
+        yield (
+            f"{failure.required} nodes that serve other keys must serve this one, too, but only"
+            f" {failure.serving} did"
+        )
+    elif failure.serving > 0:
         yield (
             f"{failure.required} nodes must serve such calls again, but only {failure.serving} did;"
             " if some nodes of your system stand by after a fault by design, set serving_nodes_min"

@@ -57,6 +57,8 @@ class DriverOptions:
             lack a write, which may yet appear.
         has_final_check: True if the final calls are a check that fails unless the system has
             recovered.  They then do not test recovery, and may take ``recovery_max``.
+        takes_free_locks: True if the run ends by taking each lock that should be free.
+        locks_end_with_holder: See ``System``.
         is_overload: True if ``concurrency`` is meant to overwhelm the nodes (``--overload``).
     """
 
@@ -81,6 +83,8 @@ class DriverOptions:
     must_end_with_reads: bool = False
     lacks_writes: Callable[[History], bool] | None = None
     has_final_check: bool = False
+    takes_free_locks: bool = False
+    locks_end_with_holder: bool = False
     is_overload: bool = False
 
     def __post_init__(self) -> None:

@@ -75,7 +75,7 @@ ALLOWED: Final = {
         | cells("counter monotonic", "refused")
         | cells("bank", "twice, refused")
     ),
-    "A lock may always be refused, so one that stays held is no violation.": cells(
+    "A lock may stay held if a call on it got no answer, as many do in a crash.": cells(
         "lock", "last write, twice, deleted, refused, garbage"
     ),
     "Identifiers may have any values and any gaps.": cells("unique-ids", "twice, refused, garbage"),

@@ -7,8 +7,10 @@ next process sends a release.  The lock may then be held or free, so each is use
 Some clients keep their locks until a fault is over, while others try to take these.  If a lock
 may end when its holder's node is killed, say so in your system: locks_end_with_holder = True.
 
-Finds: a lock held by two processes at once, a release by a process that does not hold the lock, and
-a token that does not grow.  These happen if a lock is forgotten, or a swap wrongly succeeds.
+At the end, each lock that should be free is taken once more.
+
+Finds: a lock held by two processes at once, a release by a process that does not hold the lock, a
+token that does not grow, and a lock that is never granted again after its release.
 Misses: stale reads, because nothing is read; and updates that are lost when two clients work under
 one lock (--system etcd_lock shows those).
 """
@@ -212,7 +214,7 @@ class LockWorkload(KeyedWorkload):
         )
 
     def final_generator(self, calls: Sequence[Call]) -> Generator:
-        """Return a generator without calls, because locks have no read."""
+        """Return a generator without calls, because locks have no read; see ``FinalLocks``."""
         del calls
         return Calls(())
 

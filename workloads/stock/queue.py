@@ -14,6 +14,7 @@ from __future__ import annotations
 import random
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field, replace
+from itertools import product
 from typing import Any, Final
 
 from hearsay.base.units import MS, Nanos
@@ -68,7 +69,13 @@ class Drain:
     If the outcome is unknown, its worker also waits, and longer each time: the system may be
     overloaded, and each such dequeue can hide the loss of an element.
 
+    One node's empty answer ends a queue.  In the end, each other node that has served a dequeue is
+    asked for it, too: that node may refuse this queue, or have kept an element.
+
     Attributes:
+        emptied: The queues that are done, but for those last dequeues.
+        serving: The nodes that have answered a dequeue.
+        asked: Each (queue, node) that needs no last dequeue.
         unknown: The dequeues of unknown outcome so far.
         empty_times: For each queue, the times of its empty answers.  All counts start over when
             any queue yields an element or is done.
@@ -81,35 +88,59 @@ class Drain:
     due: Nanos = Nanos(0)  # noqa: RUF009  The default is an immutable int.
     unknown: tuple[Completion, ...] = ()
     empty_times: Mapping[str, tuple[Nanos, ...]] = field(default_factory=dict)
-    # ``next`` copies these two from its context, because ``update`` gets none.
+    emptied: tuple[str, ...] = ()
+    serving: frozenset[int] = frozenset()
+    asked: frozenset[tuple[str, int]] = frozenset()
+    # ``next`` copies these three from its context, because ``update`` gets none.
     is_repeated: bool = False
     workers: int = 1
+    nodes: int = 1
 
     def next(self, context: Context) -> tuple[Decision, Generator]:
-        if not self.keys:
+        unasked = {} if self.keys else self._unasked_queues()
+        if not (self.keys or unasked):
             return EXHAUSTED, self
+
         until = FOREVER
         for process in context.free:
+            node = process % context.concurrency % context.nodes
+            key = self.keys[0] if self.keys else unasked.get(node)
+            if key is None:
+                continue
             due = max(self.due, self._backoff_ends_at(process, context.concurrency))
             if due <= context.now:
                 after = replace(
-                    self, is_repeated=context.repeats_reads, workers=context.concurrency
+                    self,
+                    asked=self.asked if self.keys else self.asked | {(key, node)},
+                    is_repeated=context.repeats_reads,
+                    workers=context.concurrency,
+                    nodes=context.nodes,
                 )
-                return Invoke(process, Dequeue(self.keys[0])), after
+                return Invoke(process, Dequeue(key)), after
             until = min(until, due)
         return Pending(until), self
 
+    def _unasked_queues(self) -> dict[int, str]:
+        """Return the next queue for each node that has yet to be asked for some."""
+        pairs = product(reversed(self.emptied), self.serving)
+        return {node: key for key, node in pairs if (key, node) not in self.asked}
+
     def update(self, completion: Completion) -> Generator:
         key, outcome = completion.call.key, completion.outcome
-        if isinstance(outcome, Ok) and outcome.values:
-            return replace(self, empty_times={})
-
         others = tuple(other for other in self.keys if other != key)
-        if isinstance(outcome, Ok):  # The queue was empty.
+        if isinstance(outcome, Ok):
+            node = completion.process % self.workers % self.nodes
+            after = replace(self, serving=self.serving | {node}, empty_times={})
+            if outcome.values:
+                return replace(after, asked=self.asked - {(key, node)})
+
+            after = replace(after, asked=self.asked | {(key, node)})
+            if key not in self.keys:
+                return after
             times = (*self.empty_times.get(key, ()), completion.time)
             if self.is_repeated and may_be_chance(times, self.workers):
-                return replace(self, empty_times={**self.empty_times, key: times})
-            return replace(self, keys=others, empty_times={})  # This queue is done.
+                return replace(after, empty_times={**self.empty_times, key: times})
+            return replace(after, keys=others, emptied=(*self.emptied, key))
 
         unknown = (*self.unknown, completion) if type(outcome) is Indeterminate else self.unknown
         # The queue goes to the back, unless another worker has found it empty meanwhile.

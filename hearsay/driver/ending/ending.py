@@ -9,6 +9,7 @@ from typing import Final
 from hearsay.base.units import SECOND, Nanos
 from hearsay.driver.caller import Caller
 from hearsay.driver.effects import AwaitCatchUp, ProbeConnectivity
+from hearsay.driver.ending.final_locks import FinalLocks
 from hearsay.driver.ending.final_reads import FinalReads
 from hearsay.driver.ending.recovery import RecoveryTracker
 from hearsay.driver.ending.recovery_calls import RecoveryCalls
@@ -88,6 +89,7 @@ class Ending:
         """The rest of the workload's calls, without the limit on their rate."""
         self._recovery_calls: RecoveryCalls | None = None
         self._final_reads: FinalReads | None = None
+        self._final_locks: FinalLocks | None = None
         self._is_connected = False
         self._connectivity_error: str | None = None
         self._lag_result: bool | None = None
@@ -112,7 +114,9 @@ class Ending:
         self, process: ProcessId, call: CallInFlight, outcome: Outcome, node: str
     ) -> None:
         """Record the end of a call, which ``node`` has answered if it has succeeded."""
-        if self._recovery_calls is not None:
+        if self._final_locks is not None:
+            self._final_locks.record_call(call, outcome)
+        elif self._recovery_calls is not None:
             self._recovery_calls.record_call(process, outcome)
         elif self._final_reads is not None:
             self._final_reads.record_call(call, outcome, node)
@@ -179,6 +183,7 @@ class Ending:
         if (uncertainty := self._final_reads.uncertainty) is not None:
             self._state.note(uncertainty.text, uncertainty.topic)
         self.limit.report_unproven_failure()
+        yield from self._take_free_locks()
 
         # Nodes that have lagged for the whole time of the recovery do not get that time again.
         yield from self._check_lag(self._options.recovery_max if caught_up else 0)
@@ -286,6 +291,25 @@ class Ending:
         # Keep only the rest of the workload, because no value may be written a second time.
         self._workload = yield from calls.make(self._workload, goes_on, before_step=watch_limit)
         self._recovery_calls = None
+
+    def _take_free_locks(self) -> Waiting:
+        recovery = self._recovery
+        # A lock may be gone with a dead node, and a system that is down refuses any lock.
+        if not self._options.takes_free_locks or recovery.absent_nodes or self.limit.is_missed:
+            return
+
+        self._caller.switch_to(Calls(()))  # No generator is to learn of these calls.
+        self.limit.begin_writes()
+        self._state.enter(Phase.RECOVERING, self.limit.deadline)
+        self._final_locks = FinalLocks(
+            self._options,
+            recovery.locks,
+            state=self._state,
+            processes=self._processes,
+            limit=self.limit,
+            silent_nodes=recovery.silent_nodes(),
+        )
+        yield from self._final_locks.take()
 
     def _needs_final_reads(self) -> bool:
         if self._final_reads is None:

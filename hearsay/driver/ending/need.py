@@ -38,12 +38,14 @@ class Need:
     One need is "cas", on any key; another is the writes of the key "x".  Nodes go by their numbers.
 
     Attributes:
+        is_lasting: True for a key that the workload used before healing.
         is_new: True for the writes of a key that the workload began to use after the first fault.
         nodes_at_once: How many nodes have served this kind of call at once, before the first fault
             or in a steady period after it.  ``recovery.py`` counts them.
         tried_op: The operation that tried it last.
         workload_op: The latest call of this kind that came from the workload's generator, unlike
             the read-back and the final reads.
+        written_op: For the reads of a key, the latest write of it that succeeded before healing.
         served: The latest operation that each node has served.
         failures: The operations that have failed at each node since then.
         unserved_own_calls: For each node, the start times of those calls of its own clients since
@@ -55,10 +57,12 @@ class Need:
     service: OpClass
     kind: str = ""
     key: str = ""
+    is_lasting: bool = False
     is_new: bool = False
     nodes_at_once: int = 0
     tried_op: int = 0
     workload_op: int = NO_OP
+    written_op: int = NO_OP
     served: dict[int, int] = field(default_factory=dict)
     failures: dict[int, deque[Failure]] = field(default_factory=dict)
     unserved_own_calls: dict[int, list[Nanos]] = field(default_factory=dict)
@@ -72,8 +76,11 @@ class Need:
 
     @property
     def served_op(self) -> int:
-        """Return the latest operation that any node has served, or ``NO_OP``."""
-        return max(self.served.values(), default=NO_OP)
+        """Return the latest operation that any node has served, or ``NO_OP``.
+
+        A key that was written must be readable afterwards, even if nobody has read it yet.
+        """
+        return max([self.written_op, *self.served.values()])
 
     def record(
         self, op: int, node: int, began: Nanos, *, is_served: bool, has_effect: bool
@@ -117,12 +124,12 @@ class Need:
             for failure in series
         ]
         # A kind of call is needed at several nodes, so each of its failures counts.
-        return self._failures_of_key(failures) if self.is_for_key else failures
+        return self._failures_of_key(failures, first_op) if self.is_for_key else failures
 
-    def _failures_of_key(self, failures: list[Failure]) -> list[Failure]:
-        if self.served:
-            # Any node will do for a key, so what failed before its last success says nothing.
-            served_op = self.served_op
-            return [failure for failure in failures if failure.op >= served_op]
+    def _failures_of_key(self, failures: list[Failure], first_op: int) -> list[Failure]:
+        if self.served_op != NO_OP:
+            # What failed before healing says nothing once any node has served the key again.
+            since_op = min(self.served_op, first_op)
+            return [failure for failure in failures if failure.op >= since_op]
         # The key has never been served.  A few failures may be all the tries that it gets.
         return failures if len(failures) >= NEW_KEY_FAILURES_MIN else []

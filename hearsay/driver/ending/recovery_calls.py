@@ -19,10 +19,10 @@ from hearsay.driver.process_pool import ProcessPool
 from hearsay.driver.run_state import RETRY_INTERVAL, RunState
 from hearsay.histories.calls.call import Call, Code, Ok, Outcome
 from hearsay.histories.op import FOREVER, ProcessId
-from hearsay.workloads.generators.base import Decision, Exhausted, Generator, Invoke
+from hearsay.workloads.generators.base import PENDING, Decision, Exhausted, Generator, Invoke
 
 # These three numbers are guesses.
-QUICK_CALLS_MAX: Final = 200
+QUICK_CALLS_MAX: Final = 400
 """During the first this many calls of a phase, a node gets its next call right after a success.
 
 Later it waits for ``RETRY_INTERVAL``.  Healthy runs need no more calls than this.
@@ -208,14 +208,34 @@ class RecoveryCalls:
         """Return the generator's next decision and its successor, at the node that tells most."""
         caller = self._caller
         decision, successor = caller.peek(caller.generator, ready)
-        if not self._is_second_half or not isinstance(decision, Invoke):
+        if not isinstance(decision, Invoke):
             return decision, successor
+        if not self._is_second_half:
+            return self._at_node_yet_to_serve(decision, ready) or (decision, successor)
 
         node = self._node_to_ask(decision.call)
         if node is None:
             return decision, successor
         process = self._prepare_process_at(node, decision)
         return caller.peek(caller.generator, [process])
+
+    def _at_node_yet_to_serve(
+        self, offer: Invoke, ready: list[ProcessId]
+    ) -> tuple[Decision, Generator] | None:
+        """Move ``offer`` to a node that has yet to serve its key; ``None`` if it may stay.
+
+        By chance alone, it would take hundreds of calls until each node has had each key.
+        """
+        caller, processes = self._caller, self._processes
+        nodes = self._recovery.nodes_yet_to_serve(offer.call)
+        if not nodes or processes.node_index(offer.process) in nodes:
+            return None
+        if at_nodes := [process for process in ready if processes.node_index(process) in nodes]:
+            return caller.peek(caller.generator, at_nodes)
+
+        now, busy = self._state.now, processes.in_flight.values()
+        is_free_soon = any(call.node in nodes and now < call.due for call in busy)
+        return (PENDING, caller.generator) if is_free_soon else None
 
     def _node_to_ask(self, call: Call) -> int | None:
         """Return the node at which ``call`` tells most; ``None`` if any node will do.

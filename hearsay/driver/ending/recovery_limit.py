@@ -70,13 +70,14 @@ class RecoveryLimit:
 
     def report_violation(self) -> None:
         """Journal it if the calls so far prove that the system has missed the deadline."""
-        self._report(self._recovery.violation(self._state.now, self.deadline))
+        self.report(self._recovery.violation(self._state.now, self.deadline))
 
     def report_unproven_failure(self) -> None:
         """Journal calls that kept failing without such a proof; the run is then inconclusive."""
-        self._report(self._recovery.unproven_failure(self._state.now, self.deadline))
+        self.report(self._recovery.unproven_failure(self._state.now, self.deadline))
 
-    def _report(self, failure: NotRecovered | None) -> None:
+    def report(self, failure: NotRecovered | None) -> None:
+        """Journal ``failure``, unless an earlier one is there."""
         if failure is not None and not self.is_missed:
             self.is_missed = True
             self._outbox.journal(failure)

@@ -2,10 +2,12 @@
 
 from __future__ import annotations
 
+from itertools import count, product
+
 from hearsay.base.units import SECOND, Nanos
 from hearsay.histories.calls.call import Dequeue, Failed, Ok, Outcome
 from hearsay.histories.op import ProcessId
-from hearsay.workloads.generators.base import Completion, Generator
+from hearsay.workloads.generators.base import EXHAUSTED, Completion, Context, Generator, Invoke
 from hearsay.workloads.stock.queue import Drain
 
 
@@ -30,3 +32,19 @@ def test_an_element_makes_the_earlier_empty_answers_void() -> None:
 def test_the_empty_answers_of_one_queue_do_not_end_another() -> None:
     answers = (1, "k0", Ok()), (2, "k0", Failed("busy")), (3, "k1", Ok())
     assert queues_left(*answers) == ("k1", "k0")
+
+
+def test_each_node_that_serves_is_asked_for_each_queue() -> None:
+    drain: Generator = Drain(("k0", "k1", "k2"))
+    asked = set()
+    for step in count():
+        # The three workers take turns, and n2 is a follower.
+        process, now = ProcessId(step % 3), Nanos(step * SECOND)
+        decision, drain = drain.next(Context(now=now, free=(process,), concurrency=3, nodes=3))
+        if decision is EXHAUSTED:
+            break
+        if isinstance(decision, Invoke):
+            outcome = Failed("not the leader") if process == 2 else Ok()
+            drain = drain.update(Completion(now, process, decision.call, outcome))
+            asked.add((decision.call.key, process))
+    assert asked >= set(product(("k0", "k1", "k2"), (0, 1)))

@@ -622,14 +622,6 @@ def test_each_workload_has_its_own_kinds_and_keys(
     )
 
 
-def test_a_lock_whose_release_was_lost_may_stay_held() -> None:
-    def behave(request: Request) -> Reply:
-        return REFUSES if request.now > FAULT_AT and request.call.key == "k0" else SERVES
-
-    options = {"workload_options": {"keys-active": 1, "ops-per-key": 10_000}}
-    assert FakeStore(behave, "lock", options=options).result() == "valid"
-
-
 @pytest.mark.deep
 @pytest.mark.parametrize(
     ("until", "result"), [(FOREVER, NEVER + "some nodes"), (25 * SECOND, "valid")]
