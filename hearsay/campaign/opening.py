@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import time
 from collections.abc import Callable, Iterator
-from contextlib import suppress
+from contextlib import ExitStack, suppress
 from operator import attrgetter
 from pathlib import Path
 from typing import Final
@@ -53,7 +53,6 @@ def open_campaign(
 ) -> tuple[CampaignDirectory, CampaignRecord]:
     """Create a campaign; or, if ``resume``, open an unfinished one with the same files and commit.
 
-    Only the user knows whether the system is unchanged: git does not see a server that was rebuilt.
     Fresh seeds count up from ``seed``, if it is given.  ``on_note`` gets the reason why nothing is
     resumed, and the runs that killed campaigns have left.
 
@@ -106,7 +105,7 @@ def _find_resumable(
             require_known_version(path / "summary.json", formats.SUMMARY)
             record = read_campaign(path)
             if _RESUME_KEY(record) == _RESUME_KEY(wanted):
-                return _lock_when_free(path), record
+                return _lock_if_not_rebuilt(path), record
             problems.append(
                 f"{short_path(path)} had other files, options or code, or another Hearsay"
             )
@@ -138,6 +137,22 @@ def _left_by_killed_campaigns(store: Path, folder: Path) -> Iterator[str]:
                     f"The campaign {killed.name} was killed, and no summary has these failed or"
                     f" unchecked runs of it: {printable('; '.join(commands))}"
                 )
+
+
+def _lock_if_not_rebuilt(path: Path) -> CampaignDirectory:
+    """Lock a campaign; raise ``BadInput`` if a program of its nodes has changed since it began.
+
+    Git does not see that a server was rebuilt, and its version may be the same.
+    """
+    with ExitStack() as stack:
+        directory = stack.enter_context(_lock_when_free(path))
+        began_s = directory.record.stat().st_mtime
+        results = directory.read_findings().by_task.values()
+        for program in sorted({Path(file) for result in results for file in result.programs}):
+            if program.exists() and program.stat().st_ctime > began_s:
+                raise BadInput(f"{short_path(program)} has changed since {short_path(path)} began")
+        stack.pop_all()
+    return directory
 
 
 def _lock_when_free(path: Path) -> CampaignDirectory:

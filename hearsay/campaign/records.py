@@ -102,6 +102,7 @@ class TaskResult(Struct, frozen=True, kw_only=True, tag="Ran"):
         impact: What its faults did.
         calls_requested: The number of calls that the rate of a live run asks for between faults.
         warnings: The warnings of a live run.
+        programs: The files with the code of its nodes.
         is_bad_input: True if it could not be run for an error in the user's code or options.
         logs: The path, like ``run``, of a run that ended in an error.  It is kept for its logs.
         at: The age of the campaign in seconds when this result came.
@@ -131,6 +132,7 @@ class TaskResult(Struct, frozen=True, kw_only=True, tag="Ran"):
     impact: Impact | None = None
     calls_requested: int = 0
     warnings: tuple[RunWarning, ...] = ()
+    programs: tuple[str, ...] = ()
     is_bad_input: bool = False
     logs: str = ""
     at: float = 0.0

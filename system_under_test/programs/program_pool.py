@@ -86,6 +86,10 @@ class RunningProgram:
         self.reader: Final = asyncio.create_task(self._read_until_end())
 
     @property
+    def pid(self) -> int:
+        return self._process.pid
+
+    @property
     def is_available(self) -> bool:
         """Return whether the program would read a call now."""
         return self.is_ready and (self.spec.is_shared or not self._unanswered)
@@ -213,6 +217,11 @@ class ProgramPool:
     def has_answer(self) -> bool:
         """Return whether any program has answered a call, in whatever way."""
         return self._had_answer or any(program.has_answered for program in self._programs)
+
+    def root_pids(self) -> dict[str, int]:
+        """Return the top process of each running program, by a name for messages."""
+        pids = (program.pid for program in tuple(self._programs) if not program.has_ended)
+        return {f"the client program {pid}": pid for pid in pids}
 
     def take(
         self, spec: ProgramSpec, spawn: Callable[[], PipedProcess]

@@ -60,6 +60,7 @@ from hearsay.system_under_test.nodes.user_code.threads import logging_to
 from hearsay.system_under_test.programs.hosts.host import HARNESS
 from hearsay.system_under_test.programs.images.image import Image
 from hearsay.system_under_test.programs.processes.errors import HarnessInterference, ProcessFailed
+from hearsay.system_under_test.programs.processes.program_files import program_files
 from hearsay.system_under_test.programs.processes.tree import cpu_uses, own_cpu_use
 from hearsay.workloads.client_options import Contact
 from hearsay.workloads.shapes import Answers
@@ -535,7 +536,8 @@ class LiveSystem:
         self._watch_tasks.append(spawn(watch()))
 
     async def _sample_cpu(self) -> None:
-        uses = cpu_uses(self.nodes.root_pids()) | {HEARSAY: own_cpu_use()}
+        root_pids = self.nodes.root_pids() | self.guarded.programs.root_pids()
+        uses = cpu_uses(root_pids) | {HEARSAY: own_cpu_use()}
         self.starvation.record(uses, self._clock.now())
 
     def usage_notes(self) -> Iterator[Note]:
@@ -553,7 +555,9 @@ class LiveSystem:
 
         used = self._resources_used()
         names = ", ".join(f"{'' if used[resource] else 'no '}{resource.value}" for resource in used)
-        yield Note(time=now, text=f"the nodes used {names}", used=used, bypassed=bypassed)
+        programs = program_files(self.nodes.root_pids().values(), outside=self._directory)
+        text = f"the nodes used {names}"
+        yield Note(time=now, text=text, used=used, bypassed=bypassed, programs=programs)
 
     def _resources_used(self) -> dict[Resource, bool]:
         """Return for each resource whether the nodes have used it since they were set up."""

@@ -60,6 +60,7 @@ class GuardedProcess:
             cleanup.callback(os.close, self._pidfd)
             cleanup.callback(self._kill_tree)
             self._cleanup = cleanup.pop_all()
+        self.pid = self._guard.pid
         self._is_ending = asyncio.Event()
         self._task = asyncio.create_task(self._serve())
 

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import os
 from collections.abc import Callable, Iterable, Iterator
 from dataclasses import dataclass, field
 from pathlib import Path
@@ -194,6 +195,19 @@ def test_a_campaign_is_resumed_only_on_request_and_with_the_same_file(file: Path
     changed.close()
     assert changed.path not in {first.path, fresh.path}
     assert other.text != record.text
+
+
+@pytest.mark.parametrize("is_rebuilt", [False, True])
+def test_a_campaign_is_not_resumed_with_a_rebuilt_server(file: Path, *, is_rebuilt: bool) -> None:
+    (server := file.with_name("server")).touch()
+    first, _ = opened(file)
+    with first:
+        first.append(replace(task_result(0, "valid"), programs=(str(server),)))
+    began_s = server.stat().st_ctime + (-1 if is_rebuilt else 1)
+    os.utime(first.record, (began_s, began_s))
+    second, _ = opened(file)
+    second.close()
+    assert (second.path != first.path) == is_rebuilt
 
 
 def test_a_campaign_that_somebody_conducts_is_left_to_them(

@@ -39,6 +39,7 @@ class Starvation:
     may start one for each call.
 
     Hearsay's own event loop counts like a node, because all messages between nodes wait for it.
+    So does each client program.
 
     Args:
         cores: No node can get more than these, so it is not starved for wanting more.
