@@ -11,9 +11,11 @@ from __future__ import annotations
 from bisect import bisect_left
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass
+from itertools import pairwise
 from math import inf
 from typing import Final, NamedTuple
 
+from hearsay.checker.liveness.cluster_state import is_degradation
 from hearsay.checker.liveness.fault_timeline import AVAILABILITY_SOURCE, FaultTimeline
 from hearsay.checker.raft.timeline import SeriesByNode, cluster_timeline, value_at
 from hearsay.checker.verdicts.severity import Severity
@@ -65,7 +67,11 @@ class StepLimits:
 
 
 def check_simulated_traces(
-    events: Sequence[Event], traces: Mapping[str, Sequence[NodeEvent]], limits: StepLimits
+    events: Sequence[Event],
+    traces: Mapping[str, Sequence[NodeEvent]],
+    limits: StepLimits,
+    *,
+    degraded_commit_ns: int | None = None,
 ) -> Verdict:
     """Check what the cluster did while a majority of its nodes was undisturbed and connected.
 
@@ -80,6 +86,9 @@ def check_simulated_traces(
     Rule 2 is skipped if any fault of the run transfers the leadership.  Nothing is expected while
     faults such as lossy links or changes of the membership are active, nor after faults that leave
     lasting damage.
+
+    A majority must also make progress if it needs a node whose links or disk are slow.  For that it
+    has ``degraded_commit_ns``, which is ``None`` unless all faults of the run allow such a limit.
 
     Cost: O(n log n) in the number of events, as long as leaderships are few.
     """
@@ -96,6 +105,8 @@ def check_simulated_traces(
         *_failed_transfers(faults, timelines, summary.logs, leaderships, limits),
         *_late_commits(faults, timelines, leaderships, limits),
     ]
+    if degraded_commit_ns is not None:
+        found += _degraded_stalls(faults, timelines, leaderships, degraded_commit_ns)
     observed = Observations(used=len(leaderships), what="leaderships")
     return conclude(found, observed, f"{faults.checkable_count} periods checked")
 
@@ -150,6 +161,8 @@ class _NodeTimeline:
         self.leaderships: list[_Leadership] = []
         self.leader_appends: dict[int, list[Appended]] = {}
         """The entries that the node appended as a leader, by the term that it led."""
+        self.arrivals = [one for one in events if isinstance(one, Appended | SnapshotInstalled)]
+        """The entries and snapshots that the node got, in any role."""
         self.election_timeouts: list[_ElectionTimeout] = []
         self.transfer_campaigns: list[RoleChanged] = []
         """The campaigns that skipped the pre-vote, as the target of a leadership transfer does."""
@@ -166,6 +179,10 @@ class _NodeTimeline:
         """Return when the node first knew entry ``index`` to be committed; infinity if never."""
         first = bisect_left(self._commits, index, key=lambda commit: commit.index)
         return self._commits[first].at if first < len(self._commits) else inf
+
+    @property
+    def last_committed(self) -> int:
+        return self._commits[-1].index if self._commits else 0
 
     def _scan_leaderships(self, events: Sequence[NodeEvent]) -> None:
         previous_ns = 0
@@ -490,6 +507,83 @@ def _late_commit(
             at=deadline_ns,
         )
     return None
+
+
+def _degraded_stalls(
+    faults: FaultTimeline,
+    timelines: Mapping[str, _NodeTimeline],
+    leaderships: Sequence[_Leadership],
+    limit_ns: int,
+) -> Iterator[Anomaly]:
+    """Yield an anomaly for each period in which a majority with slow nodes made no progress."""
+    for period in faults.periods:
+        state, until_ns = period.state, min(period.until_ns, faults.end_ns)
+        running = sorted(set(faults.nodes) - state.unavailable)
+        if state.is_unknown or state.is_damaged or 2 * len(running) <= len(faults.nodes):
+            continue
+        if until_ns - period.since_ns <= limit_ns or not any(map(is_degradation, state.faults)):
+            continue
+
+        steps_ns = [*_first_commits_ns(timelines), *_catch_ups_ns(timelines, leaderships)]
+        progress_ns = sorted(at for at in steps_ns if period.since_ns < at < until_ns)
+        leaders = [leader for leader in leaderships if leader.node in running]
+        for last_ns, next_ns in pairwise((period.since_ns, *progress_ns, until_ns)):
+            if next_ns - last_ns <= limit_ns:
+                continue  # This only saves time.
+            since_ns = _idle_until_ns(last_ns, leaders, timelines)
+            if next_ns - since_ns > limit_ns:
+                yield _anomaly(
+                    "nothing is committed",
+                    f"{', '.join(running)} neither committed nor caught up for"
+                    f" {limit_ns / 1e9:.1f} s from {format_seconds(int(since_ns))} on, although"
+                    " they are a majority, and their slow links and disks leave time for that",
+                    nodes=running,
+                    since=int(since_ns),
+                    at=int(since_ns) + limit_ns,
+                )
+                break
+
+
+def _first_commits_ns(timelines: Mapping[str, _NodeTimeline]) -> Iterator[float]:
+    """Yield, for each committed entry, when the first node knew that."""
+    last = max(timeline.last_committed for timeline in timelines.values())
+    for index in range(1, last + 1):
+        yield min(timeline.committed_at(index) for timeline in timelines.values())
+
+
+def _catch_ups_ns(
+    timelines: Mapping[str, _NodeTimeline], leaderships: Sequence[_Leadership]
+) -> Iterator[float]:
+    """Yield the times at which a node got a snapshot, or an entry that no leader was waiting for.
+
+    Suppose that clients write more than the link to n1 carries.  Its leader steps down while a
+    large entry holds up the heartbeats, and the next one appends more before n1 has the old ones.
+    Then a correct cluster may commit nothing for any length of time, but n1 must go on fetching.
+    An entry that its leader still waits for is no excuse, because that leader can now commit it.
+    """
+    leaders = {leader.term: leader for leader in leaderships}
+    for timeline in timelines.values():
+        for arrival in timeline.arrivals:
+            awaited_until_ns = 0.0
+            if type(arrival) is Appended and (leader := leaders.get(arrival.term)):
+                committed_ns = timelines[leader.node].committed_at(arrival.index)
+                awaited_until_ns = min(leader.until_ns, committed_ns)
+            if arrival.at > awaited_until_ns:
+                yield arrival.at
+
+
+def _idle_until_ns(
+    since_ns: float, leaders: Sequence[_Leadership], timelines: Mapping[str, _NodeTimeline]
+) -> float:
+    """Return until when one of ``leaders`` has nothing to commit; ``since_ns`` if none is idle."""
+    idle_until_ns = since_ns
+    for leader in leaders:
+        if leader.since_ns <= since_ns < leader.until_ns:
+            timeline = timelines[leader.node]
+            appends = timeline.leader_appends.get(leader.term, ())
+            waiting = (one.at for one in appends if timeline.committed_at(one.index) > since_ns)
+            idle_until_ns = max(idle_until_ns, min(next(waiting, inf), leader.until_ns))
+    return idle_until_ns
 
 
 def _anomaly(

@@ -5,7 +5,7 @@ from __future__ import annotations
 from dataclasses import replace
 from pathlib import Path
 
-from hearsay.built_in_cluster.simulated.guarantees import guarantees_of
+from hearsay.built_in_cluster.simulated.guarantees import guarantees_of_run
 from hearsay.built_in_cluster.simulated.run import SimulationResult
 from hearsay.store.provenance import new_record
 from hearsay.store.store import RunDirectory, RunStore
@@ -24,7 +24,7 @@ def store_run(store: Path, simulated: SimulationResult) -> RunDirectory:
         (),
         0,
         simulation=plan.simulation,
-        guarantees=guarantees_of(plan.simulation),
+        guarantees=guarantees_of_run(plan),
         script=plan.script,
     )
     return simulated.write(RunStore(store).create(record))

@@ -33,7 +33,11 @@ def trace_checks(
     }
     if guarantees.time_limits is not None:
         checks["availability"] = partial(
-            check_simulated_traces, events, traces, guarantees.time_limits
+            check_simulated_traces,
+            events,
+            traces,
+            guarantees.time_limits,
+            degraded_commit_ns=guarantees.degraded_commit_ns,
         )
     if guarantees.backlog_max is not None:
         checks["backlog"] = partial(check_backlog, traces, guarantees.backlog_max)

@@ -9,13 +9,14 @@ The margins in them are guesses.
 from __future__ import annotations
 
 import math
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from typing import Final
 
 from msgspec import ValidationError, convert
 
 from hearsay.base.errors import BadInput
 from hearsay.base.units import SECOND
+from hearsay.built_in_cluster.simulated.degraded_limit import degraded_commit_ns
 from hearsay.built_in_cluster.simulated.plan import SimulatedPlan
 from hearsay.checker.liveness.cluster_state import is_clock_jump
 from hearsay.checker.liveness.simulated_traces import StepLimits
@@ -52,12 +53,15 @@ class Guarantees:
         backlog_max: The number of uncommitted entries of its own term that a leader may hold.
         relays_entries: False if a node that cannot reach the leader gets nothing, as in a star.
         message_loss: The share of all messages that the network drops without any fault.
+        degraded_commit_ns: The time limit for a commit while the majority may need a node whose
+            links or disk are slow.  It depends on the run's faults.
     """
 
     time_limits: StepLimits | None = None
     backlog_max: int | None = None
     relays_entries: bool = True
     message_loss: float = 0.0
+    degraded_commit_ns: int | None = None
 
 
 def stored_guarantees(run: RunDirectory, record: RunRecord) -> Guarantees:
@@ -71,6 +75,14 @@ def stored_guarantees(run: RunDirectory, record: RunRecord) -> Guarantees:
         return convert(record.guarantees, Guarantees)
     except ValidationError as error:
         raise BadInput(f"{run.record}: guarantees: {error}") from error
+
+
+def guarantees_of_run(plan: SimulatedPlan) -> Guarantees:
+    """Return what today's cluster guarantees with the settings and the faults of ``plan``."""
+    guarantees = guarantees_of(plan.simulation)
+    if guarantees.time_limits is None:
+        return guarantees
+    return replace(guarantees, degraded_commit_ns=degraded_commit_ns(plan, guarantees.time_limits))
 
 
 def guarantees_of(simulation: ClusterOptions) -> Guarantees:

@@ -5,7 +5,7 @@ from __future__ import annotations
 from msgspec import structs
 
 from hearsay.built_in_cluster.simulated.exercised import count_exercised, count_failovers
-from hearsay.built_in_cluster.simulated.guarantees import guarantees_of
+from hearsay.built_in_cluster.simulated.guarantees import guarantees_of_run
 from hearsay.built_in_cluster.simulated.plan import SimulatedPlan
 from hearsay.built_in_cluster.simulated.run import SimulationResult, simulate
 from hearsay.checker.metrics.impact import Impact, impact_of
@@ -33,7 +33,7 @@ class InMemory(PlanExecutor[SimulatedPlan]):
                     plan,
                     clock_origin_ns=0,
                     simulation=plan.simulation,
-                    guarantees=guarantees_of(plan.simulation),
+                    guarantees=guarantees_of_run(plan),
                 )
             ),
             evidence=simulated.evidence,

@@ -23,7 +23,7 @@ from hearsay.built_in_cluster.adapter.requests import consistencies_of
 from hearsay.built_in_cluster.simulated.audits import AUDITS, check_audits, write_audits
 from hearsay.built_in_cluster.simulated.checks import trace_checks
 from hearsay.built_in_cluster.simulated.executor import SimulatedExecutor
-from hearsay.built_in_cluster.simulated.guarantees import guarantees_of, stall_max_s
+from hearsay.built_in_cluster.simulated.guarantees import guarantees_of_run, stall_max_s
 from hearsay.built_in_cluster.simulated.plan import SimulatedPlan
 from hearsay.checker.interface.base import Budget
 from hearsay.checker.verdicts.verdict import Verdict, combine
@@ -79,7 +79,7 @@ class SimulationResult:
     def evidence(self, budget: Budget) -> Evidence:
         """Return what the checks need; those of the traces keep to ``budget``."""
         options = self.plan.options
-        checks = trace_checks(self.events, self.traces, guarantees_of(self.plan.simulation), budget)
+        checks = trace_checks(self.events, self.traces, guarantees_of_run(self.plan), budget)
         checks[AUDITS] = partial(check_audits, self.audits)
         return Evidence(
             history=self.history(),

@@ -63,7 +63,8 @@ class Switchboard:
     2. A request is served even if its caller has given up. The handler of a call that ends while it
        is being served is cancelled.
     3. gRPC drops a reply that comes late or twice, but the protocol must tolerate those (PROTOCOL
-       rule 14). So a node gets them all the same.
+       rule 14). So a node gets them all the same, except over a throttled link. There a reply must
+       fit into its call, or a node whose time-outs are too short would never be found out.
     4. Closing a channel cancels its calls, and their replies never arrive.
     """
 
@@ -114,6 +115,8 @@ class Switchboard:
         call = self._calls.pop(key, None)
         if call is not None:
             call.caller_loop.submit(_complete, call.reply, reply)
+        elif self.network.is_throttled(reply.source, reply.target):
+            return
         elif receiver is not None and type(reply.body) in PEER_REPLIES:
             # The call has ended, so the reply is *stray*.  Only nodes get those (guarantee 3).
             receiver.loop.submit(receiver.on_stray_reply, reply)

@@ -513,3 +513,47 @@ def test_a_leader_must_commit_in_time_unless_a_follower_has_only_just_come_back(
     narrative = quiet()
     narrative["n0"] += [Appended(300, 1, 1, 0), Committed(committed, 1, 1, leader_term=1)]
     assert bool(kinds(narrative, fault("kill", ("n1", "n2"), 150, healed))) == is_late
+
+
+def entry(at: int, index: int) -> Appended:
+    return Appended(at=at, index=index, term=1, digest=0)
+
+
+def commit(at: int, index: int) -> Committed:
+    return Committed(at=at, index=index, term=1, leader_term=1)
+
+
+DEPOSED: Final = RoleChanged(at=220, role="follower", term=1)
+
+
+@pytest.mark.parametrize(
+    ("leader", "slow_node", "killed", "is_stalled"),
+    [
+        pytest.param([entry(210, 1)], [], ("n2",), True, id="never fetched"),
+        pytest.param([entry(210, 1), commit(600, 1)], [], ("n2",), False, id="committed"),
+        pytest.param([], [], ("n2",), False, id="nothing to commit"),
+        pytest.param([entry(500, 1)], [], ("n2",), False, id="written too late"),
+        pytest.param([entry(210, 1)], [], ("n1", "n2"), False, id="no majority"),
+        pytest.param([DEPOSED], [], ("n2",), True, id="never elected"),
+        pytest.param([entry(210, 1), DEPOSED], [entry(600, 1)], ("n2",), False, id="catches up"),
+        pytest.param([entry(210, 1)], [entry(600, 1)], ("n2",), True, id="fetched in vain"),
+    ],
+)
+def test_a_majority_that_needs_a_slow_node_commits_or_catches_up(
+    leader: list[NodeEvent],
+    slow_node: list[NodeEvent],
+    killed: tuple[str, ...],
+    *,
+    is_stalled: bool,
+) -> None:
+    traces = quiet()
+    traces["n0"] += leader
+    traces["n1"] += slow_node
+    events: list[Event] = [
+        FaultBegan(time=Nanos(100), fault=0, kind="disk:slow", nodes=("n1",), detail=""),
+        FaultBegan(time=Nanos(200), fault=1, kind="kill", nodes=killed, detail=""),
+        Note(time=Nanos(1000), text="the end"),
+    ]
+    assert isinstance(check_simulated_traces(events, traces, TIMEOUT), Valid)
+    verdict = check_simulated_traces(events, traces, TIMEOUT, degraded_commit_ns=600)
+    assert isinstance(verdict, Invalid if is_stalled else Valid)

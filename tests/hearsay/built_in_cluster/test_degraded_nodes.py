@@ -22,6 +22,8 @@ ELECTION_MS = 500
 LASTING_S = 10
 """With that election time-out, the cluster may stall for 7 s."""
 FULL_LEADER_SEED = [scenario for scenario, _ in SCENARIOS].index(Degradations.full_leader)
+LATER_SEEDS = [seed for seed in range(2, 32) if seed % len(SCENARIOS) < 6]
+"""In the last two scenarios the healthy nodes are no majority; only a simulation has a limit."""
 
 pytestmark = pytest.mark.live
 
@@ -53,7 +55,7 @@ def degraded_run(seed: int, store: Path, bug: str | None = None) -> hearsay.RunR
         )
 
 
-@pytest.mark.parametrize("seed", [*full_after(0, range(2)), *soak_after(0, range(2, 24))])
+@pytest.mark.parametrize("seed", [*full_after(0, range(2)), *soak_after(0, LATER_SEEDS)])
 def test_the_healthy_nodes_serve(seed: int, tmp_path: Path) -> None:
     run = degraded_run(seed, tmp_path)
     assert isinstance(run.verdicts[STALLS], Valid)

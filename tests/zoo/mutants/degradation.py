@@ -94,6 +94,20 @@ class KeepsStuckSource(Rules):
         return False
 
 
+class IgnoresLateEntries(Patched):
+    """The follower ignores entries that arrive after it has repeated or given up their pull.
+
+    Mechanism: a pull is given up after a fixed time.  An entry that needs longer on its link is
+        requested again and again, and each copy comes too late.
+    Needs: a large entry, a thin link, and a majority that cannot do without the node behind it.
+    Revealed by: a majority that neither commits nor catches up for as long as the link is thin.
+    """
+
+    patches = (
+        Patch(Puller, "on_pulled_entries", "(is_expected or pulled.entries)", "is_expected"),
+    )
+
+
 MUTANTS = (
     Mutant(
         name="slow-leader-stays",
@@ -136,5 +150,13 @@ MUTANTS = (
         nodes_min=5,
         revealed_by=("claim",),
         rules=KeepsStuckSource,
+    ),
+    Mutant(
+        name="ignores-late-entries",
+        summary="A follower ignores entries that take longer than its pull may wait.",
+        breaks=("liveness",),
+        needs=(Need.SICK_NODE, Need.LARGE_ENTRIES),
+        revealed_by=("claim",),
+        rules=IgnoresLateEntries,
     ),
 )

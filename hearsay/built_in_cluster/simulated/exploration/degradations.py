@@ -4,6 +4,9 @@ Such faults do harm only in a narrow range: a leader that is a little slow is wo
 very slow, and is replaced.  So their strength is sampled around the election time-out, and they
 last for longer than the cluster may stall.  The exact ranges are guesses.
 
+In most scenarios, the healthy nodes are a majority, and can simply ignore the sick ones.  In two of
+them healthy nodes are killed, too, so that a sick one must catch up and vote.
+
 A ``Relay`` is a follower from which another follower pulls entries.
 """
 
@@ -12,10 +15,15 @@ from __future__ import annotations
 import random
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass
+from functools import partial
 from typing import Final, NamedTuple
 
 from hearsay.base.names import NodeId
-from hearsay.base.units import MS, Nanos
+from hearsay.base.units import MS, SECOND, Nanos
+from hearsay.built_in_cluster.simulated.degraded_limit import (
+    DELAY_TIMEOUTS_MAX,
+    LINK_BYTES_PER_S_MIN,
+)
 from hearsay.built_in_cluster.simulated.faults import DROP_HEARTBEATS, DROP_PULLS
 from hearsay.nemesis.faults.disk import DiskFailSync, DiskFull, DiskReadOnly, DiskSlow
 from hearsay.nemesis.faults.fault import Fault
@@ -42,12 +50,14 @@ class Degradations:
     Attributes:
         election_ns: The shortest election time-out.
         lasting_ns: The time for which the last fault of a scenario stays, with those before it.
+        large_entry_bytes: The size of the large entries among those that clients write.
     """
 
     rng: random.Random
     nodes: Sequence[NodeId]
     election_ns: int
     lasting_ns: int
+    large_entry_bytes: int = 0
 
     def slow_leader(self) -> list[TimedFault]:
         """Delay the leader's messages so much that they are late, but not overdue."""
@@ -84,6 +94,35 @@ class Degradations:
             fault=Hub(center, isolates_leader=True),
         )
         return [away, hub]
+
+    def needed_behind_thin_link(self) -> list[TimedFault]:
+        """Let the majority need a node to which a large entry may take several time-outs."""
+        entry_ns = self._sample_timeouts_ns(0.7, 3.5)
+        thin = Throttled(max(LINK_BYTES_PER_S_MIN, self.large_entry_bytes * SECOND // entry_ns))
+        return self._needed(partial(Isolate, how=thin))
+
+    def needed_slow_node(self) -> list[TimedFault]:
+        """Let the majority need a node whose links or disk leave just time for an election."""
+        delay_ns = self._sample_timeouts_ns(0.1, DELAY_TIMEOUTS_MAX)
+        if self.rng.random() < 0.5:
+            return self._needed(partial(Isolate, how=Slow(delay_ns)))
+        return self._needed(partial(DiskSlow, latency_ns=delay_ns))
+
+    def _needed(self, sickness: Callable[[Target], Fault]) -> list[TimedFault]:
+        """Degrade a node, let it fall behind, and then kill as many others as the cluster can lose.
+
+        Chance decides whether the leader is the sick node, is killed, or stays.
+        """
+        sick, *lost = self.rng.sample(self.nodes, 1 + minority_size(len(self.nodes)))
+        gap_ns = self._sample_timeouts_ns(2, 8)
+        steps = self._staggered(sickness(Named((sick,))), Kill(Named(tuple(lost))), gap_ns=gap_ns)
+        if self.rng.random() < 0.5:
+            return steps
+        # It is also down until just before that, so that it lacks much, and perhaps a snapshot.
+        away = TimedFault(
+            at_ns=self._first_ns, duration_ns=Nanos(gap_ns - MS), fault=Kill(Named((sick,)))
+        )
+        return [away, *steps]
 
     @property
     def _first_ns(self) -> Nanos:
@@ -144,5 +183,7 @@ SCENARIOS: Final = (
     Scenario(Degradations.full_leader, cluster_sizes=(3,)),
     Scenario(Degradations.distant_hub, cluster_sizes=(5,)),
     Scenario(Degradations.sick_minority, cluster_sizes=(5, 5, 7, 9)),
+    Scenario(Degradations.needed_behind_thin_link, cluster_sizes=(3, 3, 3, 3, 3, 5)),
+    Scenario(Degradations.needed_slow_node, cluster_sizes=(3, 3, 3, 5)),
 )
 """The scenarios that consecutive seeds go through."""

@@ -17,6 +17,7 @@ from __future__ import annotations
 import math
 import random
 from collections.abc import Callable, Iterator, Sequence
+from copy import copy
 from dataclasses import replace
 from functools import partial
 from typing import Any, Final, NamedTuple
@@ -34,7 +35,7 @@ from hearsay.built_in_cluster.simulated.exploration.sampled_settings import (
 )
 from hearsay.built_in_cluster.simulated.exploration.swarm import sample_plan
 from hearsay.built_in_cluster.simulated.faults import NODES_MIN
-from hearsay.built_in_cluster.simulated.guarantees import stall_max_s
+from hearsay.built_in_cluster.simulated.guarantees import guarantees_of_run, stall_max_s
 from hearsay.built_in_cluster.simulated.plan import SimulatedPlan
 from hearsay.nemesis.faults.target import minority_size
 from hearsay.nemesis.kinds.kinds import variants_of, without_variant
@@ -229,6 +230,11 @@ _DISTANT_SHARE: Final = 0.25
 
 _LARGE_ENTRIES_SHARE: Final = 0.3
 """The share of the runs of ``degraded`` that have large entries."""
+_NEED_SICK_NODE: Final = (Degradations.needed_behind_thin_link, Degradations.needed_slow_node)
+_NEEDED_ENTRY_BYTES: Final = (20_000, 100_000)
+"""The sizes of large entries in those scenarios: below and above ``LARGE_ANSWER_BYTES``."""
+_LARGE_ENTRY_WAIT_S: Final = 4
+"""A node may get stuck only at the next large entry, which mostly comes within this time."""
 _DEGRADED_ELECTION_NS: Final = 400 * MS
 """With less, a leader that is slow by a tenth of the time-out would not be worth replacing."""
 _PROOF_S: Final = 2
@@ -368,7 +374,7 @@ def resizes(seed: int, given: GivenOptions) -> SimulatedPlan:
 
 
 def degraded(seed: int, given: GivenOptions) -> SimulatedPlan:
-    """Return the plan of a calm run in which sick nodes must not stop the others."""
+    """Return the plan of a calm run in which sick nodes must not stop the cluster."""
     rng = derive_rng(seed, "degraded")
     scenario, sizes = SCENARIOS[seed % len(SCENARIOS)]
     if given.get("nodes") and given["nodes"] < min(sizes):
@@ -395,6 +401,10 @@ def degraded(seed: int, given: GivenOptions) -> SimulatedPlan:
         )
         if scenario is Degradations.distant_hub:
             return _with_slow_snapshots(calm)
+        if scenario in _NEED_SICK_NODE:
+            # Links and batches keep their sizes, so that the nodes must fit their pulls themselves.
+            node.pop("snapshot_chunk_bytes", None)
+            return replace(calm, node=node, padding_bytes=rng.choice(_NEEDED_ENTRY_BYTES))
         return with_large_entries(calm, 5_000) if rng.random() < _LARGE_ENTRIES_SHARE else calm
 
     options = {"nodes": rng.choice(sizes), "workload": rng.choice(("register", "unique-ids"))}
@@ -417,13 +427,21 @@ def degraded(seed: int, given: GivenOptions) -> SimulatedPlan:
     ):
         return plan  # The user's options rule these scenarios out.
 
-    sampler = Degradations(
-        rng=rng,
-        nodes=plan.simulation.node_names,
-        election_ns=_DEGRADED_ELECTION_NS,
-        lasting_ns=math.ceil(limit_s + _PROOF_S) * SECOND,
-    )
-    steps = scenario(sampler)
+    def sample(lasting_s: float) -> list[TimedFault]:
+        sampler = Degradations(
+            rng=copy(rng),  # The same faults each time.
+            nodes=plan.simulation.node_names,
+            election_ns=_DEGRADED_ELECTION_NS,
+            lasting_ns=math.ceil(lasting_s + _PROOF_S) * SECOND,
+            large_entry_bytes=plan.simulation.padding_bytes,
+        )
+        return scenario(sampler)
+
+    steps = sample(limit_s)
+    if scenario in _NEED_SICK_NODE:  # Their limit follows from the faults, and is longer.
+        with_faults = _with_steps(plan, steps, steps[-1].end_ns / SECOND)
+        limit_ns = guarantees_of_run(with_faults).degraded_commit_ns or 0
+        steps = sample(limit_ns / SECOND + _LARGE_ENTRY_WAIT_S)
     time_s = float(given.get("time_s") or math.ceil(steps[-1].end_ns / SECOND) + 1)
     return _with_steps(plan, steps, time_s)
 

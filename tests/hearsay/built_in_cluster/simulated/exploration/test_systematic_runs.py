@@ -14,6 +14,7 @@ from hearsay.built_in_cluster.simulated.exploration.systematic_runs import (
 from hearsay.built_in_cluster.simulated.run import simulate
 from hearsay.checker.interface.base import Budget
 from hearsay.checker.verdicts.verdict import Invalid
+from hearsay.system_under_test.gossip_raft.core.replication.pull_limits import PullLimits
 from hearsay.system_under_test.gossip_raft.core.replication.puller import Puller
 from hearsay.system_under_test.gossip_raft.core.rules import Rules
 from hearsay.system_under_test.gossip_raft.core.state_machine import StateMachine
@@ -23,6 +24,8 @@ from tests.zoo.patch import Patch, applied
 MISTAKES = {
     "branches": Patch(Rules, "is_dead_branch", "common.index < commit", "False"),
     "resizes": Patch(Puller, "_next_source", "leader is not None and self._state", "self._state"),
+    # Its call always ends before a large entry has crossed a thin link.
+    "degraded": Patch(PullLimits, "begin_call", "2 * self._open.timeout", "0"),
     "aged": Patch(
         StateMachine,
         "apply",
@@ -53,6 +56,7 @@ def test_an_explorer_finds_a_mistake_that_needs_its_states(explorer: str) -> Non
         ("full-leader-stays", 3),
         ("pre-vote-drops-chunks", 4),
         ("keeps-large-log", 4),
+        pytest.param("ignores-late-entries", 6, marks=pytest.mark.full),
     ],
 )
 def test_a_scenario_with_sick_nodes_shows_its_bug(bug: str, first_seed: int) -> None:
