@@ -11,7 +11,7 @@ from typing import Final, Protocol, TypeAlias
 import grpc
 import grpc.aio
 
-from hearsay.base.units import US
+from hearsay.base.units import SECOND, US
 from hearsay.system_under_test.gossip_raft.core.messages import PEER_REPLIES, REPLIES, Message
 from hearsay.system_under_test.gossip_raft.runtime.errors import CodecError, NoAnswer
 from hearsay.system_under_test.gossip_raft.runtime.wire.admin_client import ADMIN_CLIENT_ID
@@ -54,6 +54,7 @@ class _Call:
     handler_task: asyncio.Task[None] | None = None
     server_loop: SimulatedLoop | None = None
     is_answered: bool = False
+    deadline_ns: int = 0
 
 
 class Switchboard:
@@ -71,12 +72,14 @@ class Switchboard:
     def __init__(self, scheduler: Scheduler, network: SimulatedNetwork) -> None:
         self.network: Final = network
         self.servers: Final[dict[str, SimulatedTransport]] = {}
+        network.deadline_of = self._deadline_of
         self._scheduler = scheduler
         self._calls: dict[_CallKey, _Call] = {}
         self._closed_calls: set[_CallKey] = set()
         """The calls whose channels were closed."""
 
-    def begin(self, call: _Call) -> None:
+    def begin(self, call: _Call, timeout_s: float) -> None:
+        call.deadline_ns = self._scheduler.now + round(timeout_s * SECOND)
         key = _key_of(call.request)
         self._calls[key] = call
         self._closed_calls.discard(key)  # Each administrator counts its requests from the start.
@@ -115,11 +118,16 @@ class Switchboard:
         call = self._calls.pop(key, None)
         if call is not None:
             call.caller_loop.submit(_complete, call.reply, reply)
-        elif self.network.is_throttled(reply.source, reply.target):
-            return
         elif receiver is not None and type(reply.body) in PEER_REPLIES:
             # The call has ended, so the reply is *stray*.  Only nodes get those (guarantee 3).
             receiver.loop.submit(receiver.on_stray_reply, reply)
+
+    def _deadline_of(self, message: Message) -> int | None:
+        """Return when the call ends that a node's reply belongs to; ``None`` for other messages."""
+        if type(message.body) not in PEER_REPLIES:
+            return None
+        call = self._calls.get((message.target, message.request))
+        return 0 if call is None else call.deadline_ns
 
     def call_of(self, request: Message) -> _Call | None:
         return self._calls.get(_key_of(request))
@@ -257,7 +265,7 @@ class SimulatedTransport:
         reply = None
         try:
             if self._survives_send():
-                self._switchboard.begin(call)
+                self._switchboard.begin(call, timeout_s)
                 self._switchboard.send(request)
             reply = await call.reply
         finally:

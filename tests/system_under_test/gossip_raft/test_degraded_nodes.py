@@ -349,7 +349,7 @@ def test_a_follower_catches_up_over_narrow_links_without_an_election() -> None:
         (Throttled(100_000), "from the leader", 8),
         (Slow(Nanos(300 * MS)), "from the leader", 8),
         (lost("PullSnapshotRPC"), "to the leader", 8),
-        (Throttled(100_000), "all", 60),
+        (Throttled(100_000), "all", 90),  # Each entry fits only into the third call for it.
         (Lossy(loss=0.1), "all", 60),
     ],
     ids=repr,
@@ -451,7 +451,7 @@ def test_a_large_snapshot_does_not_silence_a_node() -> None:
     settings = {"batch_bytes_max": 100_000, "snapshot_bytes_max": 400_000}
     scene = Scene(ClusterOptions(nodes=3, node=settings, disk=DiskOptions(bytes_per_s=400_000)))
 
-    assert scene.writes_within(30, size_bytes=100_000) > 20
+    assert scene.writes_within(30, size_bytes=100_000, pause_ms=300) > 20
     taken = [event for event in scene.cluster.traces[scene.leader] if type(event) is SnapshotTaken]
     assert taken[-1].index > 15
     assert scene.elections == 0

@@ -231,8 +231,8 @@ _DISTANT_SHARE: Final = 0.25
 _LARGE_ENTRIES_SHARE: Final = 0.3
 """The share of the runs of ``degraded`` that have large entries."""
 _NEED_SICK_NODE: Final = (Degradations.needed_behind_thin_link, Degradations.needed_slow_node)
-_NEEDED_ENTRY_BYTES: Final = (20_000, 100_000)
-"""The sizes of large entries in those scenarios: below and above ``LARGE_ANSWER_BYTES``."""
+_NEEDED_ENTRY_BYTES: Final = (70_000, 150_000)
+"""The sizes of large entries in those scenarios; both are above ``LARGE_ANSWER_BYTES``."""
 _LARGE_ENTRY_WAIT_S: Final = 4
 """A node may get stuck only at the next large entry, which mostly comes within this time."""
 _DEGRADED_ELECTION_NS: Final = 400 * MS

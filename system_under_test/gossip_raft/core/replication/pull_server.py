@@ -49,9 +49,10 @@ class PendingPull:
 
 
 class _LargeAnswer(NamedTuple):
-    """An answer with the entries after ``previous``, whose call is open until ``open_until``."""
+    """An answer with the entries after ``previous``, whose call ends at ``open_until``."""
 
     previous: Position
+    timeout: Nanos
     open_until: Nanos
 
 
@@ -132,13 +133,15 @@ class PullServer:
     def _answer(self, puller: NodeId, pull: PendingPull) -> None:
         state, answer = self._state, self._build_answer(pull)
         if type(answer) is PulledEntries and _is_large(answer):
-            if self._is_on_its_way(puller, answer):
+            if self._is_on_its_way(puller, answer, pull.body.timeout):
                 return
             open_until = Nanos(state.now + pull.body.timeout)
-            self._large_answers[puller] = _LargeAnswer(answer.previous, open_until)
+            self._large_answers[puller] = _LargeAnswer(
+                answer.previous, pull.body.timeout, open_until
+            )
         state.outbox.answer(puller, pull.request, answer)
 
-    def _is_on_its_way(self, puller: NodeId, answer: PulledEntries) -> bool:
+    def _is_on_its_way(self, puller: NodeId, answer: PulledEntries, timeout: Nanos) -> bool:
         """Return whether a call that is still open carries a copy of this large answer.
 
         An entry of 4 MB takes 400 ms on its way, and the puller asks three more times meanwhile.
@@ -146,6 +149,11 @@ class PullServer:
         """
         sent = self._large_answers.get(puller)
         if sent is None:
+            return False
+        # Suppose that an entry needs 3 s on its link.  The copy on its way is doomed if its call
+        # has 1 s, and the puller then doubles the ``timeout`` of a single call.  If that got no
+        # answer, it would double again, and could do so for any length of time.
+        if timeout >= 2 * sent.timeout:
             return False
         return sent.previous == answer.previous and self._state.now < sent.open_until
 
