@@ -86,6 +86,10 @@ class LinkLayer(ABC):
             if CLIENTS not in (link.source, link.target)
         )
 
+    @property
+    def has_cuts(self) -> bool:
+        return any(isinstance(active.condition, Cut) for active in self._active)
+
     def is_cut(self, link: Link) -> bool:
         """Return whether an active condition cuts ``link``, all the time or again and again."""
         cuts = (active for active in self._active if isinstance(active.condition, Cut | Flapping))

@@ -4,8 +4,8 @@ The *layer* is the proxies, the packet switch or the Maelstrom router. A system 
 methods ``cut`` and ``heal`` cuts links between nodes itself; that is called its *firewall* here.
 
 A *bypass* is a direct connection between two nodes, past the proxies. A fault on a bypassed link
-does not count as tested. The nodes' sockets show lasting bypasses, whatever the workload is; all
-others show in the history (``checker/inconclusive/crossings.py``).
+does not count as tested. Samples of the nodes' sockets show most bypasses, whatever the workload
+is; the others show in the history (``checker/inconclusive/crossings.py``).
 """
 
 from __future__ import annotations
@@ -61,7 +61,8 @@ class Links:
     async def lift(self, links: Collection[Link], condition: Condition) -> Evidence:
         if self._firewall.handles(links, condition):
             return await self._firewall.lift(links, condition)
-        bypassed = (await self._scan_sockets()).intersection(links)
+        await self._scan_sockets()
+        bypassed = self._bypassed.intersection(links)
         evidence = await self._layer.lift(links, condition)
         # Some systems meet at the addresses that Hearsay gives them, and then tell each other the
         # ports on which they really listen.  A cut then drops a few greetings, and no data.
@@ -86,18 +87,18 @@ class Links:
         return self._layer.has_peer_traffic or self._firewall.can_cut
 
     async def detect_bypasses(self) -> None:
-        """Tell nodes that never talk from those that never use the proxies; call this often."""
-        if not self.has_peer_traffic and (root_pids := self._watched_pids()):
+        """Look for direct connections, if they matter now; call this often."""
+        # Only their sockets tell nodes that never talk from those that never use the proxies.
+        if self._layer.has_cuts or not self.has_peer_traffic:
             await self._scan_sockets()
-            self._udp_listeners |= await asyncio.to_thread(udp_listeners, root_pids)
 
-    async def _scan_sockets(self) -> set[Link]:
-        """Return the links that are bypassed now, and remember them."""
-        root_pids = self._watched_pids()
-        pairs = await asyncio.to_thread(connected_pairs, root_pids) if root_pids else ()
-        direct = {Link(*pair) for pair in pairs}
-        self._bypassed |= direct
-        return direct
+    async def _scan_sockets(self) -> None:
+        if not (root_pids := self._watched_pids()):
+            return
+        pairs = await asyncio.to_thread(connected_pairs, root_pids)
+        self._bypassed.update(Link(*pair) for pair in pairs)
+        if not self.has_peer_traffic:
+            self._udp_listeners |= await asyncio.to_thread(udp_listeners, root_pids)
 
     def _watched_pids(self) -> Mapping[str, int]:
         root_pids = self._nodes.root_pids()
