@@ -12,7 +12,7 @@ from hearsay.base.stored_data import migrations
 from hearsay.base.stored_data.format import Format
 
 # The files of a run.
-RUN: Final = Format(first_version=2, migrations=(migrations.run_3,))
+RUN: Final = Format(first_version=2, migrations=(migrations.run_3, migrations.unchanged))
 JOURNAL: Final = Format(migrations=(migrations.journal_2, migrations.unchanged))
 SCHEDULE: Final = Format()
 VERDICT: Final = Format(migrations=(migrations.verdict_2,))
