@@ -26,8 +26,6 @@ from hearsay.system_under_test.nodes.run_channel import RunChannel
 from hearsay.system_under_test.programs.processes.child import UnexpectedExit
 from hearsay.system_under_test.programs.processes.errors import ProcessFailed
 
-DAMAGED_START_TIMEOUT_S: Final = 10.0
-"""A node with damaged files counts as refusing if it is not ready after this long; a guess."""
 _LINE_MAX_CHARS: Final = 200
 
 
@@ -142,7 +140,7 @@ class DamagedStarts:
 
     async def _await_ready(self, node: NodeId, attempt: _StartAttempt) -> str | None:
         """Return why ``node`` has not become ready; ``None`` if it has, or need not."""
-        is_expired = loop_deadline(DAMAGED_START_TIMEOUT_S)
+        is_expired = loop_deadline(self._nodes.start_timeout_s())
         # A removed node cannot become ready before it is a member again.
         while node not in self._removed:
             reason = await self._nodes.not_ready_reason(node)

@@ -698,7 +698,7 @@ class Nodes:
         """Wait until a restarted node is ready or gone, or until its time for a start is up."""
         node, loop = NodeId(member.node.name), asyncio.get_running_loop()
         began_s = member.launched_s
-        while member.running and loop.time() - began_s < self._start_timeout_s():
+        while member.running and loop.time() - began_s < self.start_timeout_s():
             if not member.is_active:
                 began_s = loop.time()  # A pause must not use up the time that the node needs.
             elif await self.not_ready_reason(node) is None:
@@ -768,7 +768,7 @@ class Nodes:
             return False
 
         lifetime_s = asyncio.get_running_loop().time() - member.launched_s
-        failed = member.failed_starts or FailedStarts(failure, self._start_timeout_s())
+        failed = member.failed_starts or FailedStarts(failure, self.start_timeout_s())
         member.failed_starts = failed
         failed.record_failure(failure, lifetime_s)
         if failed.is_expired() and not self._is_in_setup:
@@ -790,11 +790,12 @@ class Nodes:
         if failed is None or failed.last is not failure:
             return failure.problem
         return (
-            f"{failure.problem}, and did not stay up within {self._start_timeout_s():g} s"
+            f"{failure.problem}, and did not stay up within {self.start_timeout_s():g} s"
             f" (start_timeout_s), although it was started {failed.count} times"
         )
 
-    def _start_timeout_s(self) -> float:
+    def start_timeout_s(self) -> float:
+        """Return the time that a node has to get ready."""
         system = self.guarded.system
         if declares(system, "start_timeout_s"):
             return system.start_timeout_s
@@ -803,7 +804,7 @@ class Nodes:
     async def launch(self, node: NodeId) -> None:
         """Make ``node`` run and listen, but keep clients away; raise ``ProcessFailed`` if not."""
         member = self._members[node]
-        timeout_s = self._start_timeout_s()
+        timeout_s = self.start_timeout_s()
         if not member.running:
             await self._launch_anew(member, timeout_s)
         self._polling.begin(member)
