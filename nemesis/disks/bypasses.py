@@ -50,10 +50,11 @@ class BypassDetector:
         if found and not self._has_new_data():  # Else it may be a node's first file in there.
             self._outside_write = found
 
-    def describe(self, *, has_synced: bool) -> str:
+    def describe(self, evading_file: str, *, has_synced: bool) -> str:
         """Say that the nodes keep their data outside their directories; or else return "".
 
         ``has_synced`` is true if some node has synced data in its directory, or in the shared one.
+        ``evading_file`` is a file outside that a node wrote during a fault of its disk, if any.
         """
         if self._outside_write and not self.has_written:
             return (
@@ -68,6 +69,11 @@ class BypassDetector:
             return (
                 f"no power loss could roll back {losses.outside_files[0]}, which lies outside the"
                 f" node's directory{OUTSIDE_ADVICE}"
+            )
+        if evading_file and not has_synced:
+            return (
+                f"the faults of the disk did not hit {evading_file}, which lies outside the node's"
+                f" directory{OUTSIDE_ADVICE}"
             )
         return ""
 

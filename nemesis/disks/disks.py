@@ -38,6 +38,7 @@ from hearsay.nemesis.disks.bypasses import BypassDetector
 from hearsay.nemesis.disks.crash_points import CrashPoints
 from hearsay.nemesis.disks.damage import DataFiles
 from hearsay.nemesis.disks.damaged_starts import DamagedStarts
+from hearsay.nemesis.disks.data_places import EvadingWrites
 from hearsay.nemesis.disks.faulty_disk import FaultyDisk
 from hearsay.nemesis.disks.injected_errors import InjectedErrors
 from hearsay.nemesis.disks.power.power_supply import PowerSupply, stall_all_syncs
@@ -114,6 +115,7 @@ class Disks(NodeHooks):
         self._crash_points: dict[str, CrashPoints] = {}
         self._steps = RareSteps(copy(rng))  # The supervisors draw at times that no seed fixes.
         self._disks: dict[str, FaultyDisk] = {}
+        self._evading_writes: dict[str, EvadingWrites] = {}
         self._supplies: dict[str, PowerSupply] = {}
         self._shared: SharedSupply | None = None
         """The power of the directory that all nodes share; ``None`` if power never fails."""
@@ -154,10 +156,14 @@ class Disks(NodeHooks):
             on_failed_sync = partial(self._fail_sync, name) if self._loses_power else None
             self._disks[name] = FaultyDisk(directory, self._conditions, on_failed_sync)
             self._logs.listeners.append(self._disks[name].on_log_line)
+            self._evading_writes[name] = EvadingWrites(
+                directory, tuple(settings.durable), lambda: bool(self._disks[name].conditions)
+            )
 
     def handlers(self, node: Node) -> Sequence[Handler]:
         # A call that crashes or fails must not reach the power supply, which would note it.
-        own = [part[node.name] for part in (self._crash_points, self._disks) if node.name in part]
+        parts = (self._evading_writes, self._crash_points, self._disks)
+        own = [part[node.name] for part in parts if node.name in part]
         return [*own, *self._supplies_of(node.name)]
 
     def _supplies_of(self, *nodes: str) -> list[PowerSupply]:
@@ -191,8 +197,11 @@ class Disks(NodeHooks):
         await self._bypasses.detect()
 
     def describe_bypass(self) -> str:
+        writes = list(self._evading_writes.values())
         has_synced = any(supply.has_synced_data for supply in self._all_supplies())
-        return self._bypasses.describe(has_synced=has_synced)
+        has_synced |= any(own.has_synced_data for own in writes)
+        evading_file = next((own.file for own in writes if own.file), "")
+        return self._bypasses.describe(evading_file, has_synced=has_synced)
 
     @property
     def has_written(self) -> bool:

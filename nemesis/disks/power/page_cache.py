@@ -249,12 +249,18 @@ class PageCache:
         return bool(find_writers(os.getpid(), path_of(self._copies[inode].pin_fd)))
 
     def discard_unsynced(
-        self, torn: Tearing, rng: random.Random, also_cut: Collection[Path] = ()
+        self,
+        torn: Tearing,
+        rng: random.Random,
+        also_cut: Collection[Path] = (),
+        *,
+        has_synced: bool = False,
     ) -> Evidence:
         """Discard what the dead node had not synced. All that remains is durable.
 
         ``also_cut`` are directories that lose power at the same time, such as the shared one.  What
-        the node wrote there is not reported as out of reach.
+        the node wrote there is not reported as out of reach.  If the node ``has_synced`` files in
+        its directory, those are its data, and a file outside, such as a log, does not matter.
         """
         self.on_stop()
         undone: Sequence[Path] = ()
@@ -280,7 +286,7 @@ class PageCache:
         for reason, path in self._out_of_reach(also_cut):
             skipped[reason].append(path)
 
-        evidence = self._evidence(losses, undone, skipped)
+        evidence = self._evidence(losses, undone, skipped, has_synced=has_synced)
         self.close()
         return evidence
 
@@ -366,6 +372,8 @@ class PageCache:
         losses: Mapping[Path, Loss | None],
         undone: Sequence[Path],
         skipped: Mapping[str, Sequence[Path]],
+        *,
+        has_synced: bool,
     ) -> Evidence:
         """Describe the loss.  ``losses`` has ``None`` for a file that was wholly synced."""
         lost = {path: loss for path, loss in losses.items() if loss is not None}
@@ -388,6 +396,8 @@ class PageCache:
         # The fault has taken effect if it reached some data, and missed none (rule 4).
         covered_data = self._written_data & {*losses, *undone}
         missed = self._written_data.intersection(chain.from_iterable(skipped.values()))
+        if has_synced:
+            missed.difference_update(skipped.get(_OUTSIDE, ()))
         if not parts:
             reason = (
                 "all was synced"

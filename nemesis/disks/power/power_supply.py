@@ -16,7 +16,6 @@ import math
 import mmap
 import os
 import random
-import re
 import stat
 import threading
 from collections.abc import Collection, Sequence
@@ -24,12 +23,9 @@ from functools import partial
 from pathlib import Path
 from typing import Final
 
-from hearsay.base.globs import matches
-from hearsay.base.mounts import walk
 from hearsay.base.wall_clock import monotonic_seconds, pause, utc_now
-from hearsay.histories.cluster.assertions import ASSERTIONS_SUFFIX
 from hearsay.nemesis.conditions import Tearing
-from hearsay.nemesis.disks.damage import reachable_name
+from hearsay.nemesis.disks.data_places import may_hold_data
 from hearsay.nemesis.disks.power.durable_copy import DurableCopy
 from hearsay.nemesis.disks.power.inodes import Inode, inode_of, try_lstat
 from hearsay.nemesis.disks.power.page_cache import PageCache
@@ -44,7 +40,7 @@ from hearsay.nemesis.supervisor.system_call import (
     SideEffect,
     SystemCall,
 )
-from hearsay.system_under_test.interface.settings import ALL_FILES, Files
+from hearsay.system_under_test.interface.settings import Files
 from hearsay.system_under_test.programs.processes import tree
 from hearsay.system_under_test.programs.processes.errors import ProcessControlError
 
@@ -80,8 +76,6 @@ _FALLOC_FL_KEEP_SIZE: Final = 1
 _FALLOC_SHIFTS: Final = 0x08 | 0x20
 """The modes that move all data behind a range: FALLOC_FL_COLLAPSE_RANGE and _INSERT_RANGE."""
 _RENAME_EXCHANGE: Final = 2
-_SCRATCH: Final = re.compile(r"^/(proc/|sys/|dev/shm/sem\.)|/hsperfdata_|/__pycache__/|\.pyc$")
-"""Files outside a node's directory that its runtime writes, and that hold no data."""
 _NO_IO_URING: Final = (
     "Hearsay refused it io_uring (ENOSYS), because a power loss could not see the syncs in there"
 )
@@ -126,7 +120,7 @@ class PowerSupply:
         self.opened_siblings: Final[set[Path]] = set()
         self.has_synced_data = False
         self._is_serving = False
-        self._patterns = tuple(files.durable)
+        self._may_hold_data = partial(may_hold_data, self.directory, tuple(files.durable))
         self._cache = PageCache(
             self.directory,
             self._may_hold_data,
@@ -195,7 +189,9 @@ class PowerSupply:
                     f"cannot cut the power of {self.directory.name}: one of its processes does not"
                     f" let Hearsay see which files it syncs; {ACCESS_REMEDY}"
                 )
-            return self._cache.discard_unsynced(torn, rng, also_cut)
+            return self._cache.discard_unsynced(
+                torn, rng, also_cut, has_synced=self.has_synced_data
+            )
 
     def close(self) -> None:
         with self._lock:
@@ -371,27 +367,3 @@ class PowerSupply:
         if call.name == "syncfs" and (status := call.fstat()) is not None:
             return status.st_dev == self.directory.stat().st_dev
         return call.name == "sync"
-
-    def _may_hold_data(self, path: Path) -> bool:
-        if name := reachable_name(self.directory, str(path)):
-            return any(matches(name, glob) for glob in self._patterns)
-        if path.is_relative_to(self.directory):
-            # ``reachable_name`` leaves out only Hearsay's own files there, such as the log.
-            return False
-        if self._patterns == ALL_FILES:  # The data may be anywhere.
-            is_ours = path.parent == self.directory.parent and (
-                path.match("n*.jsonl") or path.suffix == ASSERTIONS_SUFFIX
-            )
-            return not is_ours and not _SCRATCH.search(str(path))
-        return self._is_linked_as_data(path)
-
-    def _is_linked_as_data(self, path: Path) -> bool:
-        """Match a file outside by links: with data -> /mnt/db, /mnt/db/log counts as data/log."""
-        entries = walk(self.directory).items()
-        links = (link for link, status in entries if stat.S_ISLNK(status.st_mode))
-        targets = ((link, Path(os.path.realpath(link))) for link in links)
-        return any(
-            self._may_hold_data(link / path.relative_to(target))
-            for link, target in targets
-            if path.is_relative_to(target)
-        )

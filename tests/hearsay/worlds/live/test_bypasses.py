@@ -62,6 +62,14 @@ class OutsideWithPidFile(Outside):
         return ["sh", "-c", 'echo $$ > pid; exec "$@"', "sh", *super().command(node)]
 
 
+class OutsideWithMessages(Outside):
+    files = Files()
+
+    def command(self, node: Node) -> list[str]:
+        script = 'while :; do echo hello >> messages; sleep 0.05; done & exec "$@"'
+        return ["sh", "-c", script, "sh", *super().command(node)]
+
+
 class LogsOutside(SetsOnDisk):
     """The data are synced in the node's directory, but its messages go to a file elsewhere."""
 
@@ -137,6 +145,7 @@ def run(
     [
         (Outside, 1, "power", "node.directory"),
         (OutsideWithPidFile, 1, "power", "node.directory"),
+        (OutsideWithMessages, 1, "disk:full", "node.directory"),
         (Direct, 2, "partition:isolate", "address_of"),
         (Datagrams, 2, "partition:isolate", "UDP"),
     ],
@@ -144,7 +153,7 @@ def run(
 def test_a_fault_that_is_evaded_is_not_made_up_for_by_another(
     tmp_path: Path, system: type[SetsOnDisk], nodes: int, kind: str, remedy: str
 ) -> None:
-    done = run(system, tmp_path, kind, "kill", nodes=nodes)
+    done = run(system, tmp_path, kind, "kill", nodes=nodes, lasts_s=0.8)
     assert isinstance(verdict := done.verdicts["faults"], Inconclusive)
     assert remedy in verdict.detail
 
@@ -152,6 +161,13 @@ def test_a_fault_that_is_evaded_is_not_made_up_for_by_another(
 def test_a_file_outside_is_incidental_if_the_node_syncs_its_own(tmp_path: Path) -> None:
     done = run(LogsOutside, tmp_path, "power", nodes=1)
     assert "messages" in done.history.faults[0].detail
+    assert done.history.faults[0].effect
+    assert done.impact is not None
+    assert not done.impact.bypassed
+
+
+def test_so_it_is_under_a_full_disk(tmp_path: Path) -> None:
+    done = run(LogsOutside, tmp_path, "disk:full", nodes=1, lasts_s=0.8)
     assert done.impact is not None
     assert not done.impact.bypassed
 
