@@ -158,6 +158,7 @@ class StallChecker:
         self._first_fault_ns = min((fault.began for fault in history.faults), default=FOREVER)
         self._ops: dict[_Service, Sequence[Op]] = {_ALL_CALLS: history.ops}
         self._ops.update(ops_by_class(history).items())
+        self._repeated = _repeated_final_calls(history)
 
     def stalls(self) -> Iterator[Stall]:
         """Yield the stalls of the nodes that had to serve; those of all calls come first."""
@@ -287,6 +288,8 @@ class StallChecker:
                 continue  # This only saves time.
             if is_call_of(RunFinalProgram, op.call):
                 continue  # The final program runs alone, and may take as long as recovery.
+            if op.index in self._repeated:
+                continue
             if isinstance(op.outcome, Ok) and ended_ns - op.invoked <= STALL_MIN_NS:
                 continue  # This call ends a stall, and does not show how long that has lasted.
 
@@ -511,6 +514,25 @@ class StallChecker:
 
 def ok_completion_times(ops: Iterable[Op]) -> list[int]:
     return sorted(op.completed for op in ops if isinstance(op.outcome, Ok))
+
+
+def _repeated_final_calls(history: History) -> set[int]:
+    """Return the failed calls at the end of a run whose like some node has served by then.
+
+    Hearsay asks each node for each key, again and again.  A sharded system answers at once where
+    the key lives, and then only gets the calls that it must refuse.  That is no stall; whether
+    enough nodes serve a key is a matter of the recovery.
+    """
+    served: dict[tuple[type, str], int] = {}
+    repeated = set()
+    first = bisect_left(history.ops, history.last_reads_from, key=lambda op: op.invoked)
+    for op in history.ops[first:]:
+        like = type(op.call), repr(op.call if op.call.read_only else op.call.key)
+        if isinstance(op.outcome, Ok):
+            served.setdefault(like, op.completed)
+        elif served.get(like, FOREVER) <= op.invoked:
+            repeated.add(op.index)
+    return repeated
 
 
 def _without_ineffective_partitions(

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import dataclasses
 from bisect import bisect_right
 from collections.abc import Sequence
 from typing import Any
@@ -371,6 +372,15 @@ def test_a_stall_proves_nothing_if_hearsay_slowed_a_node_down_meanwhile(
 ) -> None:
     overload = interference(InterferenceKind.OVERLOAD, at(second - 1.5), at(second + 1.5))
     assert isinstance(verdict_of(journal([overload], all_refuse)), verdict)
+
+
+@pytest.mark.parametrize(("key", "verdict"), [("k", Valid), ("other", Invalid)])
+def test_final_reads_that_only_the_wrong_shards_refuse_are_no_stall(
+    key: str, verdict: type[Verdict]
+) -> None:
+    events, history = journal([], all_refuse, lambda second: Read("k" if second < 3 else key))
+    final = dataclasses.replace(history, last_reads_from=at(2))
+    assert isinstance(verdict_of((events, final)), verdict)
 
 
 def test_a_run_is_never_checked_again_after_damage() -> None:
