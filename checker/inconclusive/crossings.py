@@ -14,6 +14,7 @@ from typing import Final, NamedTuple, TypeAlias
 from hearsay.checker.interface.observations import elements_of, identities_of
 from hearsay.checker.losses.missed_writes import Access, accesses_of
 from hearsay.histories.calls.call import (
+    Acquire,
     Add,
     Append,
     CompareAndSet,
@@ -31,7 +32,7 @@ from hearsay.histories.cluster.event import Event, FaultBegan, FaultEnded
 from hearsay.histories.cluster.fault_effects import Effect, effects_of
 from hearsay.histories.final_reads import full_key, steps_of
 from hearsay.histories.history import History
-from hearsay.histories.op import Op
+from hearsay.histories.op import Op, precedes
 
 _REMEDY: Final = (
     "let the nodes talk only at the addresses from Node.address_of(), and not at their own ports,"
@@ -78,7 +79,11 @@ def crossed_cuts(
     crossed = {}
     for cut in cuts:
         answered = [op for op in history.ops if cut.covers(op) and isinstance(op.outcome, Ok)]
-        proof = _crossed_value(cut, answered, writers) or _crossed_count(cut, answered, history)
+        proof = (
+            _crossed_value(cut, answered, writers)
+            or _crossed_count(cut, answered, history)
+            or _crossed_lock(cut, answered)
+        )
         if proof:
             crossed[cut.fault] = f"fault {cut.fault} did not separate the nodes: {proof}; {_REMEDY}"
     return crossed
@@ -190,4 +195,27 @@ def _crossed_count(cut: _Cut, answered: Sequence[Op], history: History) -> str:
                 f"op {read.op.index} at {read.op.node} read {read.value}, although at most"
                 f" {total_max} was added on its side"
             )
+    return ""
+
+
+def _crossed_lock(cut: _Cut, answered: Iterable[Op]) -> str:
+    """Describe a lock that went to the other side of ``cut`` and back; "" if none did.
+
+    One move is a failover.  But the first side can only know that the lock is free again if the
+    other has told it.
+    """
+    last_grants: dict[str, dict[str, Op]] = defaultdict(dict)  # By key, and then by node.
+    for op in answered:
+        if not isinstance(op.call, Acquire):
+            continue
+        grants = last_grants[op.call.key]
+        own = grants.get(op.node, op)
+        for node, other in grants.items():
+            is_between = precedes(own, other) and precedes(other, op)
+            if is_between and (node, op.node) in cut.separated:
+                return (
+                    f"{op.node}, {node} and {op.node} granted one lock in turn (ops {own.index},"
+                    f" {other.index} and {op.index})"
+                )
+        grants[op.node] = op
     return ""

@@ -10,6 +10,7 @@ from msgspec import structs
 from hearsay.base.units import Nanos
 from hearsay.checker.inconclusive.crossings import crossed_cuts
 from hearsay.histories.calls.call import (
+    Acquire,
     Add,
     Append,
     Call,
@@ -110,3 +111,9 @@ def test_a_key_may_have_held_the_value_from_the_start() -> None:
     events = events_of(WRITE, READ)
     history = replace(pair_events(events), initial=InitialState({"k": 7}))
     assert not crossed_cuts(events, history, NODES)
+
+
+@pytest.mark.parametrize(("nodes", "expected"), [("010", True), ("0011", False), ("121", False)])
+def test_a_lock_may_move_across_a_cut_but_not_back(nodes: str, *, expected: bool) -> None:
+    grants = ((3 + turn, f"n{node}", Acquire("k", turn), Ok()) for turn, node in enumerate(nodes))
+    assert is_crossed(events_of(*grants)) == expected
