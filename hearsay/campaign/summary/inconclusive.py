@@ -281,11 +281,10 @@ def _missed_goals(tasks: Sequence[Task], results: CampaignResults) -> Iterator[I
         headline = f"no run tested {goal}"
         if any(result.is_cut_short and goal in result.goals for result in results.by_task.values()):
             advice = "give the campaign more time"
+        elif goal.startswith("version "):
+            advice = "an upgrade test needs longer runs to reach more versions"
         else:
-            advice = (
-                "'hearsay run' explains why a fault has no effect; an upgrade test needs longer"
-                " runs to reach more versions"
-            )
+            advice = "'hearsay run' explains why a fault has no effect"
         detail = f"{headline} in {system}; {advice}"
         yield InconclusiveReason(Cause.LITTLE_TESTED, detail, headline=headline)
 

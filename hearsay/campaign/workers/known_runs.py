@@ -107,7 +107,10 @@ def _proposal(
     new = signatures(without_signatures(check.remainders(verdicts, allowed), allowed))
     general = chain.from_iterable(covers.get(signature, (signature,)) for signature in new)
     unlisted = [signature for signature in general if signature not in allowed]
-    proposed = check.signatures_to_accept(verdicts, tuple(dict.fromkeys(unlisted or new)), allowed)
+    # Only the general signature can list a loss that needs faults, whatever else the check found.
+    losses = check.unexplained_losses(verdicts, causes=())
+    wanted = (LOST_WRITE if signature in losses else signature for signature in unlisted or new)
+    proposed = check.signatures_to_accept(verdicts, tuple(dict.fromkeys(wanted)), allowed)
     if LOST_WRITE not in allowed.union(proposed):
         return proposed, ()
 
@@ -120,8 +123,9 @@ def _covered_signatures(entry: KnownFailure, run: RunResult, check: SecondCheck)
     """Return the signatures of ``entry``, but not those of losses that its faults do not explain.
 
     An entry for "set: lost" after power losses must not hide that a plain kill loses data, too.
+    Without faults, it covers only the losses that need none.
     """
-    if LOST_WRITE in entry.signatures or not entry.faults:
+    if LOST_WRITE in entry.signatures:
         return entry.signatures
     unexplained = check.unexplained_losses(run.verdicts, entry.named_among(run.options, run.faults))
     return [signature for signature in entry.signatures if signature not in unexplained]

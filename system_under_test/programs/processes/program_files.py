@@ -12,7 +12,7 @@ from hearsay.system_under_test.programs.processes.users import read_as_owner
 
 
 def program_files(roots: Iterable[int], *, outside: Path) -> tuple[str, ...]:
-    """Return the executables of these trees, and the files in their arguments, such as scripts."""
+    """Return these trees' executables and libraries, and the files in their arguments."""
     found: set[Path] = set()
     for members in tree.list_trees(roots).values():
         for member in members:
@@ -26,5 +26,10 @@ def _files_of(process: Path) -> list[Path]:
     arguments = os.fsdecode((process / "cmdline").read_bytes()).split("\0")
     # Java's class path has several files in one argument.
     names = (name for argument in arguments for name in argument.split(os.pathsep))
-    paths = (process / "exe", *(process / "cwd" / name for name in names))
+    # A line of the map is "ADDRESSES r-xp OFFSET DEVICE INODE PATH".
+    maps = (
+        line.split(maxsplit=5) for line in os.fsdecode((process / "maps").read_bytes()).splitlines()
+    )
+    code = (Path(fields[5]) for fields in maps if "x" in fields[1] and len(fields) > 5)
+    paths = (*filter(Path.is_absolute, code), *(process / "cwd" / name for name in names))
     return [path.resolve() for path in paths if path.is_file()]

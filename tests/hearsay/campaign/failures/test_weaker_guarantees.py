@@ -109,6 +109,8 @@ def test_a_loss_is_known_only_after_the_faults_that_its_entry_names(
 def test_that_holds_for_the_signature_of_one_workload_too(text: str, verdict: str) -> None:
     entry = KnownFailure(signature=after_kill_and_power(text).found, reason="x", faults=("power",))
     assert after_kill_and_power(text, entry).verdict == verdict
+    without_faults = KnownFailure(signature=entry.signature, reason="x")
+    assert after_kill_and_power(text, without_faults).verdict == "invalid"
 
 
 @pytest.mark.parametrize("checker", [REGISTER, TRANSACTIONS])

@@ -20,4 +20,5 @@ def test_scripts_count_but_not_the_files_of_the_run(tmp_path: Path) -> None:
         process.stdout.readline()
         found = program_files([process.pid], outside=nodes.resolve())
         process.kill()
-    assert set(found) == {str(Path(sys.executable).resolve()), str(script.resolve())}
+    others = {file for file in found if ".so" not in file}
+    assert others == {str(Path(sys.executable).resolve()), str(script.resolve())}
