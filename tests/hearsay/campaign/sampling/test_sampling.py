@@ -594,10 +594,16 @@ def test_a_wrong_setting_is_blamed_on_where_it_was_given(tmp_path: Path, setting
 
 
 @pytest.mark.deep
-@pytest.mark.parametrize("typed", [{}, {"faults": "clock"}, {"reads": "lease"}])
+@pytest.mark.parametrize("typed", [{}, {"faults": "clock:rate"}, {"reads": "lease"}])
 def test_leases_never_meet_clocks_of_the_wrong_rate(tmp_path: Path, typed: dict[str, str]) -> None:
-    tasks = pooled(tmp_path, '["kill", "clock"]', **typed)
+    tasks = pooled(tmp_path, '["kill", "clock:rate"]', **typed)
     leased = [task for task in tasks if task.given.get("reads") == "lease"]
-    assert kinds(leased).isdisjoint({"clock", "clock:rate"})
+    assert "clock:rate" not in kinds(leased)
     assert bool(leased) != ("faults" in typed)
     assert (leased == tasks) == ("reads" in typed)
+
+
+@pytest.mark.deep
+@pytest.mark.parametrize("kind", ["clock", "clock:rate"])
+def test_clocks_get_a_wrong_rate_only_if_that_is_named(tmp_path: Path, kind: str) -> None:
+    assert ("clock:rate" in kinds(pooled(tmp_path, f'["{kind}"]'))) == (kind == "clock:rate")
