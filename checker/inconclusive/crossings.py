@@ -199,23 +199,22 @@ def _crossed_count(cut: _Cut, answered: Sequence[Op], history: History) -> str:
 
 
 def _crossed_lock(cut: _Cut, answered: Iterable[Op]) -> str:
-    """Describe a lock that went to the other side of ``cut`` and back; "" if none did.
+    """Describe locks that moved across ``cut`` in both directions; "" if none did.
 
-    One move is a failover.  But the first side can only know that the lock is free again if the
-    other has told it.
+    In a failover, locks move to the side with the majority.  But the other side can only know that
+    a lock is free again if it is told.
     """
     last_grants: dict[str, dict[str, Op]] = defaultdict(dict)  # By key, and then by node.
+    gained: dict[str, Op] = {}
+    lost: dict[str, Op] = {}
     for op in answered:
         if not isinstance(op.call, Acquire):
             continue
-        grants = last_grants[op.call.key]
-        own = grants.get(op.node, op)
-        for node, other in grants.items():
-            is_between = precedes(own, other) and precedes(other, op)
-            if is_between and (node, op.node) in cut.separated:
-                return (
-                    f"{op.node}, {node} and {op.node} granted one lock in turn (ops {own.index},"
-                    f" {other.index} and {op.index})"
-                )
-        grants[op.node] = op
+        for node, earlier in last_grants[op.call.key].items():
+            if precedes(earlier, op) and (node, op.node) in cut.separated:
+                gained[op.node] = lost[node] = op
+        last_grants[op.call.key][op.node] = op
+
+    for node in sorted(gained.keys() & lost.keys()):
+        return f"locks moved to {node} (op {gained[node].index}) and away (op {lost[node].index})"
     return ""

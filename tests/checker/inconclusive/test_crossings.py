@@ -113,7 +113,17 @@ def test_a_key_may_have_held_the_value_from_the_start() -> None:
     assert not crossed_cuts(events, history, NODES)
 
 
-@pytest.mark.parametrize(("nodes", "expected"), [("010", True), ("0011", False), ("121", False)])
-def test_a_lock_may_move_across_a_cut_but_not_back(nodes: str, *, expected: bool) -> None:
-    grants = ((3 + turn, f"n{node}", Acquire("k", turn), Ok()) for turn, node in enumerate(nodes))
-    assert is_crossed(events_of(*grants)) == expected
+@pytest.mark.parametrize(
+    ("grants", "expected"),
+    [
+        ("a0 a1 a0", True),
+        ("a0 a1 b2 b0", True),
+        ("a0 b0 a1 b2 a2", False),  # A failover.
+        ("a1 a2 a1", False),
+        ("a0 b1 a0 b1", False),  # Shards.
+    ],
+)
+def test_locks_may_move_across_a_cut_only_in_one_direction(grants: str, *, expected: bool) -> None:
+    turns = enumerate(grants.split())
+    steps = ((3 + turn, f"n{grant[1]}", Acquire(grant[0], turn), Ok()) for turn, grant in turns)
+    assert is_crossed(events_of(*steps)) == expected
