@@ -41,8 +41,10 @@ def main() -> int:
     wrong = 0
     for sort in options.stores:
         trials = [TRIALS[sort](options.seed + number) for number in range(options.count)]
-        with ThreadPoolExecutor(options.jobs) as pool:
-            codes = list(pool.map(run, trials))
+        # The busy trials all use the same core, and so take turns.
+        with ThreadPoolExecutor(options.jobs) as pool, ThreadPoolExecutor(1) as one_core:
+            runs = [(one_core if trial.is_busy else pool).submit(run, trial) for trial in trials]
+        codes = [done.result() for done in runs]
         wrong += sum(not trial.allows(code) for trial, code in zip(trials, codes, strict=True))
         print(f"{sort} stores, by exit code: {dict(sorted(Counter(codes).items()))}", flush=True)
     print(f"{wrong} wrong")

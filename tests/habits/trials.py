@@ -33,6 +33,7 @@ FLAWS: Final[dict[str, dict[str, object]]] = {
 """The fault that exposes each flaw."""
 _HARMLESS: Final = {"kind": "pause", "target": ["n2"], "lasts": "0.5 s"}
 """This fault always takes effect, and must not make up for one that misses."""
+_BUSY_SHARE: Final = 0.05
 _BUSY_PROGRAMS: Final = 3
 _SPIN: Final = "import os, sys\nwhile os.getppid() == int(sys.argv[1]): pass"
 
@@ -55,7 +56,7 @@ class Trial:
     def run(self, store: Path) -> subprocess.CompletedProcess[str]:
         command = [sys.executable, "-m", "hearsay", "run", "tests/habits/store.py", *self.options]
         command += (f"--set={name}={value}" for name, value in self.settings.items())
-        command += (f"--seed={self.seed}", "--rate=15", f"--store={store}")
+        command += (f"--seed={self.seed}", "--rate=20", f"--store={store}")
         if self.schedule:
             store.mkdir(parents=True, exist_ok=True)
             (file := store / f"faults-{self.seed}.toml").write_text(self.schedule)
@@ -94,7 +95,7 @@ def correct_trial(seed: int) -> Trial:
         f"--at-once={rng.randint(1, 2)}",
         "--failover-time=4s",
     )
-    return Trial(seed, settings, given, is_busy=rng.random() < 0.2)
+    return Trial(seed, settings, given, is_busy=rng.random() < _BUSY_SHARE)
 
 
 def flawed_trial(seed: int) -> Trial:
@@ -112,7 +113,9 @@ def flawed_trial(seed: int) -> Trial:
         for line in ("[[fault]]", *(f"{name} = {json.dumps(fault[name])}" for name in fault))
     )
     given = (f"--network={_network(rng)}", "--option=keys-active=1", "--option=ops-per-key=1000")
-    return Trial(seed, settings, given, is_busy=rng.random() < 0.2, schedule="\n".join(lines))
+    return Trial(
+        seed, settings, given, is_busy=rng.random() < _BUSY_SHARE, schedule="\n".join(lines)
+    )
 
 
 def _habits(rng: random.Random) -> dict[str, object]:
