@@ -115,7 +115,7 @@ class Ending:
     ) -> None:
         """Record the end of a call, which ``node`` has answered if it has succeeded."""
         if self._final_locks is not None:
-            self._final_locks.record_call(call, outcome)
+            self._final_locks.record_call(process, call, outcome)
         elif self._recovery_calls is not None:
             self._recovery_calls.record_call(process, outcome)
         elif self._final_reads is not None:
@@ -303,11 +303,10 @@ class Ending:
         self._state.enter(Phase.RECOVERING, self.limit.deadline)
         self._final_locks = FinalLocks(
             self._options,
-            recovery.locks,
             state=self._state,
             processes=self._processes,
+            recovery=recovery,
             limit=self.limit,
-            silent_nodes=recovery.silent_nodes(),
         )
         yield from self._final_locks.take()
 

@@ -65,6 +65,9 @@ class FreeLocks:
     def should_be_free(self, key: str) -> bool:
         return key in self._granted and all(holder.is_killed for holder in self._holders[key])
 
+    def may_be_held(self, key: str) -> bool:
+        return bool(self._holders.get(key))
+
     def killed_holders(self, key: str) -> list[tuple[int, Release]]:
         """Return the node and the release of each holder of this lock whose node was killed."""
         return [(holder.node, Release(key, holder.owner)) for holder in self._holders[key]]
