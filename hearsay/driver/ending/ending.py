@@ -279,7 +279,7 @@ class Ending:
         def goes_on() -> bool:
             if not is_undecided():
                 return False
-            if not only_kinds and recovery.awaits_rates(state.now, limit.deadline):
+            if not only_kinds and recovery.awaits_rates(limit.deadline):
                 return True
             return recovery.awaits_calls(
                 first_op=calls.first_op,

@@ -7,7 +7,7 @@ example, 5 failures in 100 calls before and 30 in 60 afterwards have p = 4e-11, 
 from __future__ import annotations
 
 from collections import defaultdict, deque
-from collections.abc import Collection, Iterable
+from collections.abc import Collection, Iterable, Iterator
 from dataclasses import dataclass, field
 from math import ceil, comb
 from typing import Final, NamedTuple
@@ -31,6 +31,8 @@ class Attempt(NamedTuple):
     op: int
     began: Nanos
     has_failed: bool
+    is_misrouted: bool = False
+    """Whether it failed at a node of a sharded system that does not serve its key."""
 
 
 @dataclass(slots=True, kw_only=True)
@@ -117,11 +119,14 @@ class FailureRates:
         rates = (rate for subject, rate in self._rates.items() if subject.kind not in ceased)
         return any(rate.may_have_risen() for rate in rates)
 
+    def has_risen(self, since: Nanos) -> bool:
+        """Return whether the calls ``since`` that time show a rise, even a harmless one."""
+        return any(self._risen(since))
+
     def rise(self, since: Nanos, now: Nanos) -> NotRecovered | None:
         """Return a rate that the calls ``since`` that time show to have risen, if there is one."""
-        for subject, rate in self._rates.items():
-            sample = [attempt for attempt in rate.latest if attempt.began >= since]
-            if _p_value(rate.before, _counts_of(sample)) < P_RISE:
+        for subject, rate, sample in self._risen(since):
+            if _has_unexplained_failure(sample):
                 return NotRecovered(
                     time=now,
                     kind=subject.kind,
@@ -131,6 +136,21 @@ class FailureRates:
                     share_before=rate.before.failures / rate.before.calls,
                 )
         return None
+
+    def _risen(self, since: Nanos) -> Iterator[tuple[_Subject, _Rate, list[Attempt]]]:
+        for subject, rate in self._rates.items():
+            sample = [attempt for attempt in rate.latest if attempt.began >= since]
+            if _p_value(rate.before, _counts_of(sample)) < P_RISE:
+                yield subject, rate, sample
+
+
+def _has_unexplained_failure(attempts: Iterable[Attempt]) -> bool:
+    """Return whether a call has failed for another reason than that it went to the wrong shard.
+
+    Suppose that n2 has two of the five keys that are in use before the fault, and none of the four
+    that are added later.  It then refuses 78% of its calls instead of 60%, although it is healthy.
+    """
+    return any(attempt.has_failed and not attempt.is_misrouted for attempt in attempts)
 
 
 def _p_value(earlier: _Counts, later: _Counts) -> float:

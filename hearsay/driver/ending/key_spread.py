@@ -46,6 +46,11 @@ class KeySpread:
         everywhere = sum(count == self._serving_count for count in self._node_counts.values())
         self._is_sharded = everywhere <= len(self._refused_keys)
 
+    @property
+    def refuses_by_design(self) -> bool:
+        """Return whether the system is sharded, and was seen to refuse a key at a serving node."""
+        return self._is_sharded and bool(self._refused_keys)
+
     def nodes_required(self, key: str, absent: Collection[str]) -> int:
         """Return the number of nodes that must serve ``key``, given those that serve other keys."""
         count = self._node_counts.get(key, 0) if self._is_sharded else self._serving_count

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import random
 from collections.abc import Callable
 from itertools import product
 
@@ -93,3 +94,22 @@ def test_shards_may_move(copies: int) -> None:
 
 def test_a_shard_must_keep_its_number_of_nodes() -> None:
     assert sharded(2, loses_copy=True).result() == SOME_KEYS
+
+
+@pytest.mark.parametrize(("failing_share", "result"), [(0, "valid"), (0.6, "not serving")])
+def test_only_the_keys_of_a_shard_show_whether_it_fails_more_often(
+    failing_share: float, result: str
+) -> None:
+    """n2 has most of the keys that are in use before the fault, and none of the later ones."""
+    rng = random.Random(1)
+    owners: dict[str, int] = {}
+
+    def behave(request: Request) -> Reply:
+        is_late = request.now > FAULT_AT
+        number = len(owners)
+        is_at_n2 = not is_late and number >= 2
+        owner = owners.setdefault(request.call.key, 2 if is_at_n2 else number % 2)
+        is_unlucky = is_late and owner == 2 and rng.random() < failing_share
+        return SERVES if request.node == owner and not is_unlucky else REFUSES
+
+    assert FakeStore(behave, "register", seed=3, options={"rate_hz": 300}).result() == result

@@ -698,10 +698,10 @@ def unreliable(*, failures_before: int, failures_after: int) -> Story:
 
 def test_a_rate_is_awaited_until_calls_after_the_deadline_show_that_it_has_risen() -> None:
     story = unreliable(failures_before=0, failures_after=2)
-    assert story.tracker.awaits_rates(story.now, story.deadline)
+    assert story.tracker.awaits_rates(story.deadline)
 
     story.deadline = Nanos(0)
-    assert not story.tracker.awaits_rates(story.now, story.deadline)
+    assert not story.tracker.awaits_rates(story.deadline)
     rise = story.unproven_failure()
     assert rise is not None
     assert (rise.kind, rise.out_of) == ("write", 60)
@@ -710,7 +710,7 @@ def test_a_rate_is_awaited_until_calls_after_the_deadline_show_that_it_has_risen
 def test_the_rate_of_a_kind_that_the_workload_no_longer_makes_is_not_awaited() -> None:
     story = unreliable(failures_before=0, failures_after=2)
     story.calls(READ, OK, at=(0,), times=OTHER_CALLS_MAX)
-    assert not story.tracker.awaits_rates(story.now, story.deadline)
+    assert not story.tracker.awaits_rates(story.deadline)
 
 
 def test_the_rate_of_a_kind_is_awaited_even_if_its_node_fails_no_more_than_before() -> None:
@@ -722,13 +722,13 @@ def test_the_rate_of_a_kind_is_awaited_even_if_its_node_fails_no_more_than_befor
             story.calls(other, OK, at=(0,), times=2)
         if not story.healed_op:
             story.heal()
-    assert story.tracker.awaits_rates(story.now, story.deadline)
+    assert story.tracker.awaits_rates(story.deadline)
 
 
 def test_a_rate_is_not_awaited_while_no_call_has_failed() -> None:
     story = unreliable(failures_before=0, failures_after=0)
     story.calls(READ, OK)
-    assert not story.tracker.awaits_rates(story.now, story.deadline)
+    assert not story.tracker.awaits_rates(story.deadline)
 
 
 # --- the result ----------------------------------------------------------------------
