@@ -21,6 +21,7 @@ import random
 from collections.abc import Sequence
 from dataclasses import dataclass, replace
 from typing import Final, NamedTuple
+from zlib import crc32
 
 from msgspec import structs
 
@@ -128,7 +129,10 @@ class LockCalls:
         # A keeper takes a new lock.  So does the test of recovery, since an old lock whose release
         # was lost is refused for good reason.
         if idle and (context.is_testing_recovery or after.is_keeper(idle[0])):
-            fresh_key = f"k{FRESH_KEY + self.acquisition_count}"
+            # Nodes are asked in turn.  If the numbers were consecutive, too, a service that shards
+            # by number might get each lock at the wrong node.
+            count = self.acquisition_count
+            fresh_key = f"k{FRESH_KEY + 100 * count + crc32(b'%d' % count) % 100}"
             return Invoke(idle[0], Acquire(fresh_key, idle[0])), after
         if idle and (key := self._lock_to_challenge(context)) is not None:
             return Invoke(idle[0], Acquire(key, idle[0])), after
