@@ -13,10 +13,13 @@ from hearsay.histories.cluster.event import (
     Event,
     FaultBegan,
     FaultEnded,
+    Interference,
+    InterferenceKind,
     JournalHeader,
     Note,
     without_calls,
 )
+from hearsay.histories.history import History
 
 REASONS_MAX: Final = 3
 """If no fault took effect, the verdict gives the reason for at most this many of them."""
@@ -27,6 +30,8 @@ UNREACHED_REMEDY: Final = (
     "see 'hearsay docs injection' for what each kind reaches, and leave out one that cannot apply;"
     " if it has merely missed, test for longer"
 )
+_UNDELAYING: Final = ("disk:full", "disk:read-only", "clock")
+"""These faults hold up no call.  Under the others, a system may rightly answer nothing."""
 
 
 class FaultOutcome(Struct, frozen=True, kw_only=True):
@@ -67,7 +72,7 @@ def check_faults(events: Iterable[Event]) -> Verdict:
     return conclude((), observed)
 
 
-def unreached_kinds(events: Sequence[Event]) -> dict[str, str]:
+def unreached_kinds(events: Sequence[Event], history: History) -> dict[str, str]:
     """Return the kinds that were asked for by name, and came due, but never had an effect.
 
     Each comes with the story of its first fault.  With "--faults kill,power", the kills must not
@@ -76,14 +81,38 @@ def unreached_kinds(events: Sequence[Event]) -> dict[str, str]:
     header = next(iter(events), None)
     if not (isinstance(header, JournalHeader) and (names := header.named_faults)):
         return {}
-    faults = [(names[fault.number], fault) for fault in fault_outcomes(events)]
+    starved = _starved_faults(events, history)
+    outcomes = (starved.get(fault.number, fault) for fault in fault_outcomes(events))
+    faults = [(names[fault.number], fault) for fault in outcomes]
     reached = {"", *(name for name, fault in faults if fault.took_effect is not False)}
     return {name: fault.description for name, fault in reversed(faults) if name not in reached}
 
 
-def check_named_kinds(events: Sequence[Event]) -> Inconclusive | None:
+def _starved_faults(events: Sequence[Event], history: History) -> dict[int, FaultOutcome]:
+    """Return the faults that tested nothing, because no call was answered for lack of CPU.
+
+    A store acknowledges the writes that its full disk has refused.  If all these answers come too
+    late, it has promised nothing, and passes.
+    """
+    kind = InterferenceKind.STARVATION
+    starvations = [event for event in events if type(event) is Interference and event.kind is kind]
+    starved = {}
+    for fault in history.faults:
+        during = (one for one in starvations if one.since < fault.ended and fault.began < one.until)
+        starvation = next(during, None)
+        if starvation is None or fault.number is None or not fault.kind.startswith(_UNDELAYING):
+            continue
+        calls = [op for op in history.ops if fault.confirmed < op.invoked < fault.ended]
+        if calls and not any(op.completed < fault.ended for op in calls):
+            text = f"no call was answered during fault {fault.number}: {starvation.description}"
+            outcome = FaultOutcome(number=fault.number, took_effect=False, description=text)
+            starved[fault.number] = outcome
+    return starved
+
+
+def check_named_kinds(events: Sequence[Event], history: History) -> Inconclusive | None:
     """Return the verdict on a run that has not tested some kinds of faults, if it has not."""
-    if not (unreached := unreached_kinds(events)):
+    if not (unreached := unreached_kinds(events, history)):
         return None
     kinds = sorted(unreached)
     detail = (

@@ -1,5 +1,6 @@
 from __future__ import annotations
 
+import pytest
 from msgspec.structs import replace
 
 from hearsay.base.units import Nanos
@@ -12,7 +13,18 @@ from hearsay.checker.inconclusive.fault_outcomes import (
 )
 from hearsay.checker.verdicts.causes import Cause
 from hearsay.checker.verdicts.verdict import Inconclusive, Valid
-from hearsay.histories.cluster.event import Event, FaultBegan, FaultEnded, JournalHeader, Note
+from hearsay.histories.calls.call import Indeterminate, Ok, Outcome
+from hearsay.histories.cluster.event import (
+    Event,
+    FaultBegan,
+    FaultEnded,
+    InterferenceKind,
+    JournalHeader,
+    Note,
+)
+from hearsay.histories.history import History
+from tests.checker.journals import at, fault, journal
+from tests.interferences import interference
 
 KILL, CUT, PAUSE = "kill the leader", "isolate n1", "pause a follower"
 BEGAN = "main phase"
@@ -106,7 +118,7 @@ def test_a_run_whose_nodes_evaded_a_fault_says_how() -> None:
 def test_each_named_kind_that_came_due_needs_an_effect_of_its_own() -> None:
     def verdict(names: tuple[str, ...], *events: Event) -> Inconclusive | None:
         header = JournalHeader(faults=(KILL, CUT, CUT), named_faults=names)
-        return check_named_kinds([header, began(0), ended(0, effect=True), *events])
+        return check_named_kinds([header, began(0), ended(0, effect=True), *events], History(()))
 
     named, futile = ("kill", "partition", "partition"), (began(1), ended(1, effect=False))
     assert "no partition fault reached the system" in str(verdict(named, *futile))
@@ -114,3 +126,23 @@ def test_each_named_kind_that_came_due_needs_an_effect_of_its_own() -> None:
     assert verdict(named, *futile, began(2), ended(2, effect=True)) is None
     assert verdict(("kill", "", ""), *futile) is None
     assert verdict(named) is None
+
+
+@pytest.mark.parametrize(
+    ("kind", "outcome", "is_starved", "is_tested"),
+    [
+        ("disk:full", Indeterminate("late"), True, False),
+        ("disk:full", Indeterminate("late"), False, True),
+        ("disk:full", Ok(), True, True),
+        ("disk:slow", Indeterminate("late"), True, True),
+    ],
+)
+def test_a_fault_has_tested_nothing_if_a_lack_of_cpu_let_all_its_calls_time_out(
+    kind: str, outcome: Outcome, *, is_starved: bool, is_tested: bool
+) -> None:
+    starved = [interference(InterferenceKind.STARVATION, at(2), at(6))] * is_starved
+    (_, *events), history = journal(
+        [*fault(kind, "n0", span=(4, 8)), *starved], lambda _: ("n0", 0, outcome)
+    )
+    header = JournalHeader(faults=(kind,), named_faults=(kind,))
+    assert (check_named_kinds([header, *events], history) is None) == is_tested
