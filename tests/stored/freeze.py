@@ -188,6 +188,7 @@ def _remove_traces_of_machine(project: Project) -> None:
             shutil.rmtree(path) if path.is_dir() else path.unlink()
 
     stand_ins = {project.path: "/project", project.checkout: "/hearsay", Path.home(): "/user"}
+    stand_ins = {Path(sys.base_prefix).resolve(): "/usr", **stand_ins}  # Nodes may run this Python.
     for file in project.path.rglob("*"):
         if file.is_symlink() or not file.is_file() or b"\0" in (text := file.read_bytes()):
             continue
