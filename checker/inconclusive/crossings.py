@@ -7,8 +7,11 @@ history shows it: n1 reads a value that only n0 can know while the cut lasts.
 
 from __future__ import annotations
 
+from bisect import bisect_right
 from collections import Counter, defaultdict
 from collections.abc import Collection, Hashable, Iterable, Iterator, Sequence
+from itertools import product
+from operator import attrgetter, itemgetter
 from typing import Final, NamedTuple, TypeAlias
 
 from hearsay.checker.interface.observations import elements_of, identities_of
@@ -55,9 +58,6 @@ class _Cut(NamedTuple):
     until_ns: int
     separated: frozenset[tuple[str, str]]
 
-    def covers(self, op: Op) -> bool:
-        return self.since_ns < op.invoked and op.completed < self.until_ns
-
     def hides(self, write: Op, reader: str) -> bool:
         """Return whether the node ``reader`` cannot learn of ``write`` before the cut ends."""
         if write.invoked > self.until_ns:
@@ -75,13 +75,19 @@ def crossed_cuts(
     if not cuts:
         return {}
 
-    writers = _writers(history)
+    writers, totals = _writers(history), _counter_totals(history)
     crossed = {}
     for cut in cuts:
-        answered = [op for op in history.ops if cut.covers(op) and isinstance(op.outcome, Ok)]
+        first = bisect_right(history.ops, cut.since_ns, key=attrgetter("invoked"))
+        last = bisect_right(history.ops, cut.until_ns, key=attrgetter("invoked"))
+        begun = history.ops[first:last]
+        # Only an answer that came before the end of the cut shows what its node knew meanwhile.
+        answered = [
+            op for op in begun if isinstance(op.outcome, Ok) and op.completed < cut.until_ns
+        ]
         proof = (
             _crossed_value(cut, answered, writers)
-            or _crossed_count(cut, answered, history)
+            or _crossed_count(cut, begun, answered, totals)
             or _crossed_lock(cut, answered)
         )
         if proof:
@@ -168,32 +174,41 @@ def _crossed_value(cut: _Cut, answered: Iterable[Op], writers: dict[_Value, list
     return ""
 
 
-def _crossed_count(cut: _Cut, answered: Sequence[Op], history: History) -> str:
+def _counter_totals(history: History) -> dict[str, list[tuple[int, int]]]:
+    """Return for each counter the start of each increment, and the most that it may hold then."""
+    totals: dict[str, list[tuple[int, int]]] = {}
+    overwritten = set(history.initial.contents)
+    for op in history.ops:
+        if isinstance(op.call, _TRACEABLE):
+            overwritten.add(op.call.key)
+        elif isinstance(op.call, Increment) and not isinstance(op.outcome, Failed):
+            own = totals.setdefault(op.call.key, [(0, 0)])
+            own.append((op.invoked, own[-1][1] + max(0, op.call.by)))
+    return {key: own for key, own in totals.items() if key not in overwritten}
+
+
+def _crossed_count(
+    cut: _Cut, begun: Sequence[Op], answered: Sequence[Op], totals: dict[str, list[tuple[int, int]]]
+) -> str:
     """Describe a read of a counter that exceeds all that was added on its side of ``cut``."""
-    increments = [
-        (op, op.call)
-        for op in history.ops
-        if isinstance(op.call, Increment) and not isinstance(op.outcome, Failed)
-    ]
-    if not increments or history.initial.contents:
+    if not totals:
         return ""
+    # Add up, for each reader and counter, the increments beyond the cut.
+    hidden = Counter[tuple[str, str]]()
+    for reader, op in product({op.node for op in answered}, begun):
+        if isinstance(op.call, Increment) and cut.hides(op, reader):
+            hidden[reader, op.call.key] += max(0, op.call.by)
 
-    readers = {op.node for op in answered}
-    totals, totals_on_side = Counter[str](), Counter[tuple[str, str]]()
-    for op, increment in increments:
-        totals[increment.key] += max(0, increment.by)
-        for reader in readers:
-            if not cut.hides(op, reader):
-                totals_on_side[reader, increment.key] += max(0, increment.by)
-
-    overwritten = {op.call.key for op in history.ops if isinstance(op.call, _TRACEABLE)}
-    reads = (access for op in answered for access in accesses_of(op))
-    for read in (read for read in reads if read.key not in overwritten):
-        total_max = totals_on_side[read.op.node, read.key]
-        if type(read.value) is int and total_max < read.value <= totals[read.key]:
+    reads = (access for op in answered for access in accesses_of(op) if access.key in totals)
+    for read in reads:
+        own = totals[read.key]
+        _, total = own[bisect_right(own, cut.until_ns, key=itemgetter(0)) - 1]
+        total_on_side = total - hidden[read.op.node, read.key]
+        # A count above the total is a violation, and says nothing of the cut.
+        if type(read.value) is int and total_on_side < read.value <= total:
             return (
                 f"op {read.op.index} at {read.op.node} read {read.value}, although at most"
-                f" {total_max} was added on its side"
+                f" {total_on_side} was added on its side"
             )
     return ""
 

@@ -102,6 +102,7 @@ def _starved_faults(events: Sequence[Event], history: History) -> dict[int, Faul
         starvation = next(during, None)
         if starvation is None or fault.number is None or not fault.kind.startswith(_UNDELAYING):
             continue
+        # A call without an answer never completes, whereas a refusal does.
         calls = [op for op in history.ops if fault.confirmed < op.invoked < fault.ended]
         if calls and not any(op.completed < fault.ended for op in calls):
             text = f"no call was answered during fault {fault.number}: {starvation.description}"

@@ -89,7 +89,7 @@ def _details(failure: NotRecovered, failed_calls: Sequence[Completed]) -> Iterat
         where = f" at {join_names(reason.nodes)}" if reason.nodes else ""
         yield f"the last calls{where} ended with: {reason.text}"
 
-    if failure.key and failure.kind:
+    if failure.key and failure.kind:  # Only the failure of a lock has both.
         yield (
             "this lock should be free: each of its holders has released it, or was killed and"
             " cannot release it; if its lease may last longer, raise recovery_timeout_s"

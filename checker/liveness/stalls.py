@@ -546,7 +546,7 @@ def _without_ineffective_partitions(
     partitions = {event.fault for event in events if isinstance(event, FaultBegan) and event.cuts}
     ends = (event for event in events if isinstance(event, FaultEnded))
     ineffective = {end.fault for end in ends if end.fault in partitions and end.effect is False}
-    ineffective.update(crossed_cuts)
+    ineffective.update(crossed_cuts)  # These did drop something, but separated nobody.
     return [
         event
         for event in events

@@ -67,7 +67,7 @@ class EvadingWrites:
         self._is_faulty = is_faulty
 
     def handle(self, call: SystemCall) -> Decision:
-        if self.has_synced_data:
+        if self.has_synced_data:  # The data are within reach, so no other file matters.
             return None
         is_sync = call.name in SYNCS
         is_suspect = call.name in WRITES and not self.file and self._is_faulty()

@@ -155,6 +155,7 @@ def read_known_failures(
             raise file.error_at(("known", number, "signature"), problem)
         if not entry.reason.strip():
             raise file.error_at(("known", number, "reason"), "is empty; say why this is accepted")
+        # An entry for the loss after a power failure must not hide one after a plain kill.
         if LOST_WRITE in entry.signatures and not entry.faults:
             problem = (
                 'needs the faults after which writes may be lost, as in faults = ["power"]; the'
