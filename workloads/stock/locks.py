@@ -21,7 +21,6 @@ import random
 from collections.abc import Sequence
 from dataclasses import dataclass, replace
 from typing import Final, NamedTuple
-from zlib import crc32
 
 from msgspec import structs
 
@@ -132,7 +131,7 @@ class LockCalls:
             # Nodes are asked in turn.  If the numbers were consecutive, too, a service that shards
             # by number might get each lock at the wrong node.
             count = self.acquisition_count
-            fresh_key = f"k{FRESH_KEY + 100 * count + crc32(b'%d' % count) % 100}"
+            fresh_key = f"k{FRESH_KEY + 100 * count + _scrambled(count)}"
             return Invoke(idle[0], Acquire(fresh_key, idle[0])), after
         if idle and (key := self._lock_to_challenge(context)) is not None:
             return Invoke(idle[0], Acquire(key, idle[0])), after
@@ -224,3 +223,8 @@ class LockWorkload(KeyedWorkload):
 
 
 WORKLOAD: Final = LockWorkload()
+
+
+def _scrambled(number: int) -> int:
+    """Return a number below 100 that follows no short cycle, by Knuth's multiplicative hash."""
+    return (number * 2_654_435_761 % 2**32) * 100 >> 32
