@@ -111,8 +111,8 @@ class Node:
             threading.Thread(target=ask, args=(peer,), daemon=True).start()
         for _ in self.given.peers:
             with suppress(queue.Empty):
-                patience_s = 0.2 if self.flaw == "alone" else PEER_TIMEOUT_S
-                if isinstance(answer := answers.get(timeout=patience_s), list):
+                timeout_s = 0.2 if self.flaw == "alone" else PEER_TIMEOUT_S
+                if isinstance(answer := answers.get(timeout=timeout_s), list):
                     return {(key, element) for element in answer}
         if self.given.peers and self.flaw != "alone":
             raise TimeoutError
