@@ -14,13 +14,14 @@ from typing import Final
 
 from msgspec import Struct, field
 
+from hearsay.base.saved_text import Location
 from hearsay.histories.cluster.event import Event
 from hearsay.histories.formats.assembly import Assembled, assemble
 from hearsay.histories.formats.codec import Codec, CodecError
 from hearsay.histories.formats.entry import HistoryEntry
 from hearsay.histories.formats.syntax.edn import parse_values
 from hearsay.histories.formats.syntax.record_file import RecordFile
-from hearsay.histories.formats.syntax.text_file import Location, Progress, TextFile
+from hearsay.histories.formats.syntax.text_file import Progress, TextFile
 from hearsay.histories.formats.tools import dbcop, plume, porcupine
 from hearsay.histories.formats.tools.edn_export import parse_events
 from hearsay.histories.formats.tools.jepsen import JepsenReader, MalformedRecord, assign_process_ids

@@ -14,6 +14,7 @@ from typing import Final
 
 import msgspec
 
+from hearsay.base.saved_text import FILE_START, Location
 from hearsay.base.stored_data import formats
 from hearsay.base.stored_data.format import UnknownVersion
 from hearsay.histories.cluster.event import Event, JournalHeader
@@ -22,13 +23,7 @@ from hearsay.histories.formats.assembly import Reading, count_unknown_fields
 from hearsay.histories.formats.codec import Codec
 from hearsay.histories.formats.foreign import LOG_FORMATS, read_export, read_foreign
 from hearsay.histories.formats.syntax.edn import EdnSyntaxError, scan_spans
-from hearsay.histories.formats.syntax.text_file import (
-    FILE_START,
-    Location,
-    Progress,
-    TextFile,
-    sources_of,
-)
+from hearsay.histories.formats.syntax.text_file import Progress, TextFile, sources_of
 from hearsay.histories.formats.tools.edn_export import EXPORT_PREFIX, parse_header
 from hearsay.histories.formats.tools.jepsen import MalformedRecord
 from hearsay.histories.formats.tools.jepsen_log import has_logged_entries

@@ -9,6 +9,7 @@ from typing import Final, NamedTuple
 
 from msgspec import Struct
 
+from hearsay.base.saved_text import FILE_START, Location
 from hearsay.histories.errors import MalformedHistory
 from hearsay.histories.formats.entry import Data
 from hearsay.histories.formats.syntax.edn import (
@@ -18,13 +19,7 @@ from hearsay.histories.formats.syntax.edn import (
     unfinished_error,
     without_comments,
 )
-from hearsay.histories.formats.syntax.text_file import (
-    FILE_START,
-    VALUE_CHARS_MAX,
-    Location,
-    Progress,
-    TextFile,
-)
+from hearsay.histories.formats.syntax.text_file import VALUE_CHARS_MAX, Progress, TextFile
 
 _BLANK: Final = " \t\r\n,"
 _BRACKET: Final = re.compile(r"[\s,]*([\[(])")

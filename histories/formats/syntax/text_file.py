@@ -2,17 +2,17 @@
 
 from __future__ import annotations
 
-import codecs
 import gzip
 import zlib
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from pathlib import Path
-from typing import IO, Final, NamedTuple, TypeAlias, cast
+from typing import IO, Final, TypeAlias, cast
 
 from msgspec import Struct
 
 from hearsay.base.files import open_input
+from hearsay.base.saved_text import Location, NotText, decode_blocks
 from hearsay.histories.errors import MalformedHistory, UnreadableHistory
 
 BLOCK_BYTES: Final = 2**20
@@ -37,24 +37,6 @@ JEPSEN_STORE_FILES: Final = ("history.edn", "history.edn.gz", "history.txt", "je
 
 Progress: TypeAlias = Callable[[int], None]
 """A callback that receives the number of bytes read since its last call."""
-
-
-class Location(NamedTuple):
-    """A line and a column in a file, both counted from 1."""
-
-    line: int
-    column: int
-
-    def after(self, text: str, end: int | None = None) -> Location:
-        """Return the line and column right after ``text[:end]``, if ``text`` starts here."""
-        end = len(text) if end is None else end
-        lines = text.count("\n", 0, end)
-        if not lines:
-            return Location(self.line, self.column + end)
-        return Location(self.line + lines, end - text.rfind("\n", 0, end))
-
-
-FILE_START: Final = Location(1, 1)
 
 
 def find_history_file(path: Path) -> Path:
@@ -129,34 +111,29 @@ class TextFile(Struct, frozen=True):
             UnreadableHistory: The file cannot be opened or read.
             MalformedHistory: The file is not text, or unpacks to an implausibly large size.
         """
-        decoder = codecs.getincrementaldecoder("utf-8-sig")()
-        location, read_bytes, unpacked = FILE_START, 0, 0
+        try:
+            yield from decode_blocks(self._byte_blocks(progress))
+        except NotText as error:
+            raise self.error_at(error.problem, error.location) from error
+
+    def _byte_blocks(self, progress: Progress) -> Iterator[bytes]:
+        read_bytes = unpacked_bytes = 0
         try:
             with self._open() as (raw, stream):
-                while True:
-                    block = stream.read(BLOCK_BYTES)
-                    piece = self._decode(decoder, block, location)
-                    unpacked = unpacked + len(block)
-                    before = read_bytes
+                while block := stream.read(BLOCK_BYTES):
+                    unpacked_bytes += len(block)
+                    progress(raw.tell() - read_bytes)
                     read_bytes = raw.tell()
-                    progress(read_bytes - before)
-                    if unpacked > max(_RATIO_EXEMPT_BYTES, _GZIP_RATIO_MAX * read_bytes):
+                    if unpacked_bytes > max(_RATIO_EXEMPT_BYTES, _GZIP_RATIO_MAX * read_bytes):
                         raise self.error_at(
                             f"the file unpacks to over {_GZIP_RATIO_MAX} times its size,"
                             " which is implausible for a history"
                         )
-                    if (nul := piece.find("\0")) >= 0:
-                        raise self.error_at(
-                            "contains a zero byte: is the file damaged?", location.after(piece, nul)
-                        )
-                    yield piece
-                    if not block:
-                        return
-                    location = location.after(piece)
+                    yield block
         except OSError as error:
             raise self._unreadable(error) from error
         except (EOFError, zlib.error) as error:
-            raise self.error_at(f"the gzip file is damaged: {error}", location) from error
+            raise self.error_at(f"the gzip file is damaged: {error}") from error
 
     def lines(self, progress: Progress = lambda _: None) -> Iterator[str]:
         """Yield the text line by line.  Raises the same errors as ``blocks``."""
@@ -189,15 +166,6 @@ class TextFile(Struct, frozen=True):
                 return
             with gzip.GzipFile(fileobj=raw) as unpacked:
                 yield raw, cast("IO[bytes]", unpacked)
-
-    def _decode(self, decoder: codecs.IncrementalDecoder, block: bytes, location: Location) -> str:
-        try:
-            return decoder.decode(block, final=not block)
-        except UnicodeDecodeError as error:
-            raise self.error_at(
-                f"not UTF-8: {error.reason}, byte 0x{error.object[error.start]:02x}",
-                location.after(error.object[: error.start].decode()),
-            ) from error
 
     def _unreadable(self, error: OSError) -> UnreadableHistory:
         return UnreadableHistory(str(self.path), error.strerror or str(error))

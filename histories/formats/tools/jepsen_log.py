@@ -20,12 +20,13 @@ from typing import Final, cast
 
 from msgspec import Struct, field
 
+from hearsay.base.saved_text import Location
 from hearsay.base.units import SECOND
 from hearsay.histories.cluster.log_lines import without_escapes
 from hearsay.histories.errors import MalformedHistory
 from hearsay.histories.formats.entry import Data
 from hearsay.histories.formats.syntax.edn import parse_values
-from hearsay.histories.formats.syntax.text_file import Location, Progress, TextFile
+from hearsay.histories.formats.syntax.text_file import Progress, TextFile
 from hearsay.histories.formats.syntax.timestamps import parse_date
 from hearsay.histories.formats.tools.jepsen import NEMESIS
 

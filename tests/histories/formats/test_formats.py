@@ -337,7 +337,7 @@ def test_our_own_formats_come_through_the_same_door(tmp_path: Path) -> None:
     ("content", "location", "problem"),
     [
         ("hello", "line 1, column 1", "unknown format: the file begins with 'hello'"),
-        ("[{:f 1}\n \x00]", "line 2, column 2", "a zero byte"),
+        ("[{:f 1}\n \x00]", "line 2, column 2", "the byte 0x00"),
         (JEPSEN[:-40], "line 15, column 13", "ends in the middle of a value"),
         ("[{:process 0, :type", "line 1, column 20", "ends in the middle"),
         ('[{:process 0, :type "ok', "line 1, column 21", "a string lacks its closing quote"),
@@ -421,7 +421,7 @@ def test_broken_files_are_refused_with_file_line_column_and_field(
 def test_file_that_is_no_text_is_refused(tmp_path: Path) -> None:
     path = tmp_path / "history.edn"
     path.write_bytes("; ä\n[é".encode() + b"\xff\xfe]")
-    with pytest.raises(MalformedHistory, match=r"line 2, column 3: not UTF-8: .* byte 0xff"):
+    with pytest.raises(MalformedHistory, match=r"line 2, column 3: the byte 0xff .* UTF-8"):
         read_history(path, RegisterCodec())
     with pytest.raises(UnreadableHistory, match="No such file"):
         read_history(tmp_path / "missing", RegisterCodec())

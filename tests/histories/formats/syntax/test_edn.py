@@ -10,13 +10,14 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
+from hearsay.base.saved_text import Location
 from hearsay.histories.errors import MalformedHistory
 from hearsay.histories.formats.codecs.base import to_edn
 from hearsay.histories.formats.entry import Data
 from hearsay.histories.formats.syntax import text_file
 from hearsay.histories.formats.syntax.edn import DEPTH_MAX, EdnSyntaxError, parse_values, scan_spans
 from hearsay.histories.formats.syntax.record_file import RecordFile
-from hearsay.histories.formats.syntax.text_file import Location, TextFile
+from hearsay.histories.formats.syntax.text_file import TextFile
 
 SCALARS = (
     st.none()
