@@ -26,9 +26,9 @@ _UNIT_NS: Final = {
     "us": 1_000,
     "ns": 1,
 }
-_PART: Final = re.compile(
-    rf"([0-9]{{1,40}}(?:\.[0-9]{{1,40}})?|\.[0-9]{{1,40}}) ?({'|'.join(_UNIT_NS)}) ?"
-)
+_DIGITS_MAX: Final = 40
+_DIGITS: Final = f"[0-9]{{1,{_DIGITS_MAX}}}"
+_PART: Final = re.compile(rf"({_DIGITS}(?:\.{_DIGITS})?|\.{_DIGITS}) ?({'|'.join(_UNIT_NS)}) ?")
 _PARTS: Final = re.compile(rf"[+-]?(?:{_PART.pattern}){{1,7}}")
 _UNIT_NAMES: Final = {"s": "seconds", "ms": "milliseconds"}
 
@@ -68,12 +68,16 @@ def parse_nanos(text: str) -> Fraction | None:
     """Return the length of a duration that names its units and may have a sign; else ``None``."""
     if not _PARTS.fullmatch(text):
         return None
-    parts = [(Fraction(count), _UNIT_NS[unit]) for count, unit in _PART.findall(text)]
-    sizes = [size for _, size in parts]
-    if sizes != sorted(set(sizes), reverse=True):  # "5s5m" and "1m1m" are typos.
-        return None
-    total = sum((count * size for count, size in parts), Fraction())
-    return -total if text.startswith("-") else total
+    # A history in the notation has two of these in each line, and sums of fractions are slow.
+    total, previous_size = 0, math.inf
+    for count, unit in _PART.findall(text):
+        size = _UNIT_NS[unit]
+        if size >= previous_size:  # "5s5m" and "1m1m" are typos.
+            return None
+        whole, _, decimals = count.partition(".")
+        total += int(whole + decimals.ljust(_DIGITS_MAX, "0")) * size
+        previous_size = size
+    return Fraction(-total if text.startswith("-") else total, 10**_DIGITS_MAX)
 
 
 def _to_float(value: object) -> float:

@@ -14,17 +14,21 @@ A dequeue that got ``nothing`` found the queue empty.  The other calls are ``app
 KEY OWNER [PERMITS], ``generate-id`` KEY, ``transfer`` KEY SOURCE TARGET AMOUNT and ``put`` KEY
 VALUE VERSION.  Transactions may also have the steps ``scan`` KEY END, ``send`` KEY ELEMENT and
 ``poll`` KEY [START].  Values are JSON, and ``nil`` means absent; several answers are separated by
-``|``.  The parser accepts lines without ``process`` or ``: ok``, and reads times without a unit as
-nanoseconds.
+``|``.
+
+The parser accepts lines without ``process`` or ``: ok``, its own words in any letter case, ``→``
+for ``->``, and a ``#`` comment on a line of its own or after the times.  A time is written like the
+duration of an option: ``1s``, ``1.5 ms``, ``20 µs``.  Either all times of a file have a unit, or
+none has and they are whole numbers; only 0 may always go without.
 """
 
 from __future__ import annotations
 
-import json
 import re
 from collections.abc import Callable, Iterable
 from typing import Final, TypeAlias, assert_never
 
+from hearsay.base.printable import printable_json
 from hearsay.base.units import SECOND, Nanos
 from hearsay.histories.calls.call import (
     STOCK_FUNCTIONS,
@@ -82,7 +86,7 @@ def describe_value(value: object) -> str:
         case _ if type(value) is int:
             return repr(value)
         case int() | str() | float():
-            return json.dumps(value)
+            return printable_json(value)
         case tuple() | list() if are_ints(value):  # A report prints millions of these.
             return repr(list(value))
         case tuple() | list():
@@ -128,7 +132,7 @@ def describe_call(call: Call | MicroOp) -> str:
 def _describe_range_end(end: str | None) -> str:
     if end is None:
         return "nil"
-    return '"nil"' if end == "nil" else describe_key(end)
+    return describe_value(end) if end.lower() == "nil" else describe_key(end)
 
 
 def _describe_field(value: Value) -> str:
@@ -139,7 +143,7 @@ def _describe_field(value: Value) -> str:
 
 def describe_key(key: str) -> str:
     """Return the key, in quotes if it could be mistaken for something else."""
-    return key if _PLAIN_KEY.fullmatch(key) else json.dumps(key)
+    return key if _PLAIN_KEY.fullmatch(key) else printable_json(key)
 
 
 def describe_outcome(

@@ -32,8 +32,12 @@ BAD = [
     ("counter", "impossible-sum", "{open 700000000}\n{open 900000000}\n0: read c -> 800000000"),
     ("counter", "counter-out-of-bounds", "0: increment c 1 -> 1\n0: increment c 1 -> 1"),
     ("counter", "counter-out-of-bounds", "0: increment c 1\n0: read c -> nil"),
-    ("total-queue", "lost-element", "0: enqueue a 1\n{open b}\n0: dequeue a"),
-    ("total-queue", "lost-element", "0: enqueue a 1\n0: enqueue a 1\n{open a}\n0: dequeue a"),
+    ("total-queue", "lost-element", "0: enqueue a 1\n{open b}\n0: dequeue a: nothing"),
+    (
+        "total-queue",
+        "lost-element",
+        "0: enqueue a 1\n0: enqueue a 1\n{open a}\n0: dequeue a: nothing",
+    ),
     ("total-queue", "lost-element", "0: enqueue a 1\n0: enqueue a 1\n0: dequeue a -> 1"),
     (
         "long-fork",

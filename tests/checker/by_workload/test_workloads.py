@@ -540,7 +540,7 @@ ENDED_EARLY = {
         0: enqueue q 1                              [0, 1]
         0: enqueue q 2                              [2, 3]
         1: dequeue q -> 1                           [4, 5]
-        1: dequeue q                                [6, 7]""",
+        1: dequeue q: nothing                       [6, 7]""",
 }
 
 

@@ -279,7 +279,7 @@ def test_registers_are_decided_without_the_search(last: int, expected: type) -> 
 
 def test_budgets_and_empty_histories_are_unknown() -> None:
     history = parse_history("\n".join(f"{at}: enqueue x {at} [1, 9]" for at in range(9)))
-    corrupted = parse_history(f"{print_history(history)}\n20: dequeue x -> 77 [10, 11]")
+    corrupted = parse_history(f"{print_history(history)}\n20: dequeue x -> 77 [10 ns, 11 ns]")
     verdict = WeakerChecker(Queue(), Condition.SEQUENTIAL).check(corrupted, Budget(states_max=50))
     assert isinstance(verdict, Inconclusive)
     assert verdict.cause is Cause.MEMORY_LIMIT

@@ -90,11 +90,11 @@ def test_lines_are_numbered_by_invocation_and_comments_skipped() -> None:
 @pytest.mark.parametrize(
     ("text", "message"),
     [
-        ("nonsense", "line 1: must have the form"),
-        ("\n0: write x [1, 2]", "line 2: field 'call': wrong arguments for 'write'"),
+        ("nonsense", "line 1, column 1: must have the form"),
+        ("\n0: write x [1, 2]", "line 2, column 4: field 'call': wrong arguments for 'write'"),
         (
             "0: read x [1, 2]",
-            "line 1: field 'outcome': 'nothing' is not a possible outcome of 'read x'",
+            "line 1, column 11: field 'outcome': the line lacks the outcome of 'read x'",
         ),
         ("0: write x 1: saw 2 [1, 2]", "'saw' is not a possible outcome"),
         ("0: frob x 1 [1, 2]", "no call is named 'frob'; choose one of read, write, cas"),
@@ -105,11 +105,14 @@ def test_lines_are_numbered_by_invocation_and_comments_skipped() -> None:
             "is not a possible outcome of 'txn { read x; read y }'",
         ),
         ("0: write x abc [1, 2]", "'abc' is not a value; texts need quotes: \"abc\""),
-        ("0: write x 1 [1, 9223372037 s]", "line 1: the time 9223372037 s is too large"),
+        ("0: write x 1 [1, 9223372037 s]", "line 1, column 18: the time 9223372037 s is too large"),
         (f"0: write x 1 [1, {'9' * 5000}]", "is too large"),
-        ("\n0: write x 1 [2, 1]", "line 2: field 'completed': op 0: completed"),
-        ('0: write x 1: "failed [1, 2]', "line 1: a quotation mark is not closed"),
-        ("0: write x 2 [2, 6]\n\n0: write x 1 [1, 5]", "line 1: field 'process': op 1: process 0"),
+        ("\n0: write x 1 [2, 1]", "line 2, column 1: field 'completed': op 0: completed"),
+        ('0: write x 1: "failed [1, 2]', "line 1, column 15: a quotation mark is not closed"),
+        (
+            "0: write x 2 [2, 6]\n\n0: write x 1 [1, 5]",
+            "line 1, column 1: field 'process': op 1: process 0",
+        ),
     ],
 )
 def test_text_that_is_no_history_is_refused_with_its_line(text: str, message: str) -> None:
