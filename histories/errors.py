@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from hearsay.base.printable import printable
+
 
 class HistoryError(Exception):
     """The base class of the errors in reading or writing a history."""
@@ -41,7 +43,7 @@ class MalformedHistory(HistoryError, ValueError):
             location.append(", ".join(at))
         if field:
             location.append(f"field {field!r}")
-        super().__init__(": ".join([*location, " ".join(problem.split())]))
+        super().__init__(printable(": ".join([*location, " ".join(problem.splitlines())])))
         self.problem = problem
         self.file = file
         self.line = line

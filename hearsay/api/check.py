@@ -7,7 +7,6 @@ is valid, so ``if not result`` means "invalid or inconclusive".
 
 from __future__ import annotations
 
-import json
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from dataclasses import replace
@@ -35,6 +34,7 @@ from hearsay.analysis.progress import CHECK_SECONDS, CheckProgress, budget_of
 from hearsay.base.errors import BadInput, BadOption, ReportError
 from hearsay.base.files import confined, write_atomically
 from hearsay.base.loading import import_path_of, instance_of
+from hearsay.base.printable import printable_json
 from hearsay.base.spelling import not_one_of
 from hearsay.checker.interface.base import Budget, Checker, Deadline
 from hearsay.checker.interface.function_checker import CheckerFunction, is_checker
@@ -442,7 +442,7 @@ def _encode_initial(initial: object) -> str | None:
         return bytes(initial).decode()
     try:
         # Sets become lists.  Bytes would become a text, which no read equals, so they are refused.
-        return json.dumps(msgspec.to_builtins(initial, builtin_types=(bytes,)))
+        return printable_json(msgspec.to_builtins(initial, builtin_types=(bytes,)))
     except TypeError as error:
         raise BadOption("--initial", str(error)) from error
 

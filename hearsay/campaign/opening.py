@@ -11,6 +11,7 @@ from typing import Final
 
 from hearsay.base.errors import BadInput, EnvironmentFailure
 from hearsay.base.files import short_path
+from hearsay.base.printable import printable
 from hearsay.base.stored_data import formats
 from hearsay.base.stored_data.documents import (
     indented,
@@ -29,7 +30,6 @@ from hearsay.campaign.records import (
 from hearsay.campaign.spec import Spec, choices_of, known_failures_of, raw_run_options
 from hearsay.campaign.summary.summary import is_finished
 from hearsay.campaign.workers.run_notes import RunNotes
-from hearsay.report.wording import printable
 from hearsay.store.provenance import git_commit
 from hearsay.store.store import CAMPAIGNS, RunDirectory, RunStore, make_unique_dir
 

@@ -11,6 +11,7 @@ from typing import TYPE_CHECKING, Final
 from hearsay.base.errors import BadInput, ReportError
 from hearsay.base.exit_codes import ExitCode
 from hearsay.base.files import short_path, wrap_os_errors, write_atomically
+from hearsay.base.printable import printable
 from hearsay.checker.interface.base import Checker
 from hearsay.checker.metrics.metrics import Metric
 from hearsay.checker.transactions.checker import TransactionChecker
@@ -156,7 +157,8 @@ class Result:
         return self.exit_code is ExitCode.VALID
 
     def __str__(self) -> str:
-        return "\n".join((*self._headlines(), *self._lines()))
+        text = "\n".join((*self._headlines(), *self._lines()))
+        return "\n".join(map(printable, text.split("\n")))
 
     def __repr__(self) -> str:
         return f"<{type(self).__name__}: {self.exit_code.name.lower()}>"

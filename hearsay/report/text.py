@@ -7,6 +7,7 @@ from itertools import groupby
 from string import digits
 from typing import Final, assert_never
 
+from hearsay.base.printable import printable
 from hearsay.checker.inconclusive.fault_outcomes import fault_outcomes
 from hearsay.checker.metrics.metrics import Metric
 from hearsay.checker.verdicts.anomalies import caption_of, headline_of, name_of_kind
@@ -30,13 +31,7 @@ from hearsay.histories.history import History
 from hearsay.histories.text.formatting import format_count
 from hearsay.histories.text.notation import describe_extra, describe_op, time_formatter_for
 from hearsay.report.log_diff import log_diff_lines
-from hearsay.report.wording import (
-    as_sentence,
-    printable,
-    relevant_elements,
-    shorten,
-    value_formatter,
-)
+from hearsay.report.wording import as_sentence, relevant_elements, shorten, value_formatter
 
 COLOURS: Final = {"valid": "green", "invalid": "red", "inconclusive": "yellow"}
 

@@ -10,6 +10,7 @@ from collections.abc import Iterable, Sequence
 from functools import partial
 from typing import Final
 
+from hearsay.base.printable import printable
 from hearsay.base.units import SECOND
 from hearsay.checker.verdicts.verdict import Anomaly
 from hearsay.histories.calls.call import Call, MicroOp, Outcome, Txn
@@ -31,16 +32,6 @@ def describe_planted_bugs(bugs: Iterable[str | None]) -> str:
         return ""
     what = f"the bug {names[0]}" if len(names) == 1 else f"the bugs {join_names(names)}"
     return f"Planted bug: Hearsay put {what} into the built-in cluster on purpose (--bug)."
-
-
-def printable(text: str) -> str:
-    """Return ``text`` with every unprintable character, even a line break, as a Python escape."""
-    if text.isprintable():
-        return text
-    return "".join(
-        char if char.isprintable() else char.encode("unicode_escape").decode("ascii")
-        for char in text
-    )
 
 
 def shorten(text: str, characters_max: int = TEXT_MAX) -> str:

@@ -14,6 +14,7 @@ from hearsay.analysis.inspector import call_inspector
 from hearsay.analysis.stored_run import Analysis
 from hearsay.base.errors import BadInput, ReportError
 from hearsay.base.files import wrap_os_errors, write_atomically
+from hearsay.base.printable import printable
 from hearsay.base.stored_data import formats
 from hearsay.base.stored_data.documents import (
     read_document,
@@ -35,7 +36,7 @@ from hearsay.report.html.page import render
 from hearsay.report.logs.narrative import narrative_between, narrative_of, without_traffic
 from hearsay.report.logs.node_logs import NodeLogs
 from hearsay.report.versions import version_lines
-from hearsay.report.wording import describe_planted_bugs, printable
+from hearsay.report.wording import describe_planted_bugs
 from hearsay.shrinking.bisection import Bisection
 from hearsay.store.record import RunRecord
 from hearsay.store.store import RunDirectory, RunStore

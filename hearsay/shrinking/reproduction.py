@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import json
 import math
 import os
 import re
@@ -15,6 +14,7 @@ from msgspec import structs
 from msgspec.structs import asdict, replace
 
 from hearsay.base.loading import is_import_path
+from hearsay.base.printable import printable_json
 from hearsay.histories.text.formatting import format_count
 from hearsay.nemesis.faults.fault import kind_of
 from hearsay.nemesis.planning import toml_schedule
@@ -241,4 +241,4 @@ def _python_expression(value: object, folder: Path) -> str:
 
 
 def _literal(value: object) -> str:
-    return repr(value) if isinstance(value, bool) else json.dumps(value, ensure_ascii=False)
+    return repr(value) if isinstance(value, bool) else printable_json(value)

@@ -14,6 +14,7 @@ from typing import Any, Final, Literal
 import msgspec
 from msgspec import Struct
 
+from hearsay.base.printable import printable_json
 from hearsay.base.units import Nanos
 from hearsay.histories.cluster.event import AssertionFailed, Program
 
@@ -78,7 +79,7 @@ class Assertion(Struct, frozen=True, kw_only=True):
 
     def as_event(self, node: str, time: Nanos) -> AssertionFailed:
         """Return the journal's record of this violation."""
-        details = "" if self.details in (None, {}) else json.dumps(self.details)
+        details = "" if self.details in (None, {}) else printable_json(self.details)
         if len(details) > DETAILS_MAX_CHARS:
             details = f"{details[:DETAILS_MAX_CHARS]}…"
         return AssertionFailed(

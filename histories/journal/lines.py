@@ -111,4 +111,4 @@ def describe_torn_line(number: int, line: bytes) -> str:
 
 def _quoted(line: bytes) -> str:
     text = line.rstrip(b"\n").decode("utf-8", "backslashreplace")
-    return ascii(text if len(text) <= _QUOTED_CHARS_MAX else text[:_QUOTED_CHARS_MAX] + "...")
+    return repr(text if len(text) <= _QUOTED_CHARS_MAX else text[:_QUOTED_CHARS_MAX] + "...")

@@ -7,6 +7,7 @@ from contextlib import suppress
 from pathlib import Path
 from typing import Final, NamedTuple
 
+from hearsay.base.printable import CONTROL
 from hearsay.checker.verdicts.verdict import Invalid, Valid, Verdict
 from hearsay.histories.cluster.log_lines import decode_log, normalize_line
 from hearsay.histories.cluster.stack_traces import StackTrace, stack_traces
@@ -59,7 +60,7 @@ def _read_lines(path: Path) -> list[str]:
 
 def _describe_error(run: RunDirectory, occurrences: list[_Occurrence]) -> str:
     node, log, trace = occurrences[0]
-    error = "".join(filter(str.isprintable, trace.error))[:_ERROR_CHARS_MAX]
+    error = CONTROL.sub("", trace.error)[:_ERROR_CHARS_MAX]
     location = f", raised at {trace.location}" if trace.location else ""
     count = len(occurrences)
     repeats = f"; the logs have it {format_times(count)}" if count > 1 else ""

@@ -11,12 +11,13 @@ from collections.abc import Mapping, Sequence
 from typing import Final
 from xml.etree import ElementTree as ET
 
+from hearsay.base.printable import printable
 from hearsay.campaign.failures.groups import signature_of
 from hearsay.campaign.records import CampaignResults, EndReason, TaskResult
 from hearsay.campaign.summary import wording
 from hearsay.campaign.summary.summary import Summary
 from hearsay.campaign.task import Task
-from hearsay.report.wording import describe_planted_bugs, printable
+from hearsay.report.wording import describe_planted_bugs
 
 # XML cannot express most control characters, so all texts pass through ``printable``.
 

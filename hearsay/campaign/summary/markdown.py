@@ -10,10 +10,10 @@ import re
 from collections.abc import Iterable, Iterator
 from typing import Final
 
+from hearsay.base.printable import printable
 from hearsay.campaign.records import EndReason
 from hearsay.campaign.summary import wording
 from hearsay.campaign.summary.summary import FailureGroup, Summary
-from hearsay.report.wording import printable
 
 SECTION_BYTES_MAX: Final = 100_000
 """The size at which a section is cut.  GitHub shows nothing of a summary above 1 MiB."""

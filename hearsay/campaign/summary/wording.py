@@ -9,6 +9,7 @@ from collections.abc import Iterator, Mapping, Sequence
 from typing import Final, NamedTuple, assert_never
 
 from hearsay.base.exit_codes import ExitCode
+from hearsay.base.printable import printable
 from hearsay.base.units import MS
 from hearsay.campaign.code_changes.line_tracker import LinesSummary
 from hearsay.campaign.ending.stopped_runs import StoppedRun
@@ -19,7 +20,7 @@ from hearsay.checker.liveness.stalls import STALL_MIN_NS
 from hearsay.checker.metrics.impact import Impact, no_failover_warning
 from hearsay.checker.raft.violations import Invariant
 from hearsay.histories.text.formatting import describe_elapsed, format_count, join_names
-from hearsay.report.wording import describe_planted_bugs, printable
+from hearsay.report.wording import describe_planted_bugs
 from hearsay.store.run_warnings import WarningKind
 
 _ROUTINE_WARNINGS: Final = (

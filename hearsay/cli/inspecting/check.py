@@ -101,7 +101,7 @@ def check_without_storing(
 
     footer = [*result.notes, *result.report_lines()]
     if as_json:
-        print_json(result.to_json())
+        print_json(json.loads(result.to_json()))
         for line in footer:
             if line != UNTIMED_NOTE:
                 print_error(label + line)
@@ -129,7 +129,7 @@ def recheck_run(
     if not as_json:
         return print_run_summary(run, Terminal(), verbose=verbose)
     details = summary_of(run) if verbose else {}
-    print_json(json.dumps(details | json.loads(run.to_json()), indent=2, ensure_ascii=False))
+    print_json(details | json.loads(run.to_json()))
     return run.exit_code
 
 
@@ -196,7 +196,7 @@ def check_several(
         results.append({"target": target, "exit_code": code, **result})
 
     if as_json:
-        print_json(json.dumps(results, indent=2, ensure_ascii=False))
+        print_json(results)
     else:
         counts = Counter(
             _EXIT_CODE_LABELS[code] for code in sorted(codes, key=list(_EXIT_CODE_LABELS).index)

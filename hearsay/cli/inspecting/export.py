@@ -13,6 +13,7 @@ from hearsay.analysis.stored_run import analyze
 from hearsay.base.errors import BadInput, BadOption
 from hearsay.base.exit_codes import ExitCode
 from hearsay.base.files import wrap_os_errors
+from hearsay.base.printable import printable
 from hearsay.base.spelling import not_one_of
 from hearsay.base.wall_clock import deadline_after
 from hearsay.checker.interface.base import Budget
@@ -66,13 +67,15 @@ def export_target(target: str, to: str, out: str | None, store: Path) -> ExitCod
     source = read_source(target, store, with_traces=True)
     write = FORMATS[to].prepare(source)
     if out == STANDARD_OUTPUT:
+        if isinstance(sys.stdout, io.TextIOWrapper):  # Other tools expect UTF-8, as in a file.
+            sys.stdout.reconfigure(encoding="utf-8", errors=sys.stdout.errors)
         write(sys.stdout, Path())
         return ExitCode.VALID
 
     path = _default_path(source, FORMATS[to].suffix) if out is None else Path(out)
     with wrap_os_errors(path), path.open("w", encoding="utf-8", newline="") as file:
         write(file, path)
-    print(path)
+    print(printable(str(path)))
     return ExitCode.VALID
 
 

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import json
 from collections import defaultdict
 from collections.abc import Mapping, Sequence
 from dataclasses import asdict, dataclass
@@ -12,7 +11,7 @@ from hearsay.base.errors import BadInput, EnvironmentFailure
 from hearsay.base.exit_codes import ExitCode
 from hearsay.base.names import NodeId
 from hearsay.base.units import Nanos
-from hearsay.cli.output.printing import print_text
+from hearsay.cli.output.printing import print_json, print_text
 from hearsay.cli.output.terminal import print_columns
 from hearsay.nemesis.kinds.catalogue import Catalogue
 from hearsay.nemesis.kinds.kinds import (
@@ -82,7 +81,7 @@ def show_faults(name: str | None, raw_options: Mapping[str, Any], *, as_json: bo
 
     if as_json:
         found = asdict(infos[name]) if name else list(map(asdict, infos.values()))
-        print(json.dumps(found, indent=2))
+        print_json(found)
     elif name is not None:
         _print_details(infos[name], [infos[variant] for variant in variants_of(name)])
     elif is_for_a_run:

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import json
 from collections.abc import Callable, Iterable, Sequence
 from dataclasses import asdict, dataclass, replace
 from pathlib import Path
@@ -22,6 +21,7 @@ from hearsay.checker.verdicts.verdict import Invalid
 from hearsay.cli.inspecting.no_match import print_no_match
 from hearsay.cli.inspecting.source import read_source
 from hearsay.cli.inspecting.time_window import AROUND_FAILURE_HINT, Window, window_around
+from hearsay.cli.output.printing import print_json
 from hearsay.cli.output.terminal import Terminal
 from hearsay.histories.calls.call import Failed, Indeterminate, Ok, function_of
 from hearsay.histories.calls.json_values import to_json
@@ -228,7 +228,7 @@ def _show_lines(run: RunDirectory, selection: LogSelection, *, as_json: bool) ->
 
     if as_json:
         for line in shown:
-            print(json.dumps(asdict(line) | ({"at": None} if line.at == FOREVER else {})))
+            print_json(asdict(line) | ({"at": None} if line.at == FOREVER else {}), indent=None)
         return
     _print(shown)
 
@@ -252,7 +252,7 @@ def _show_operations(target: str, selection: LogSelection, store: Path, *, as_js
 
     if as_json:
         for op in shown:
-            print(json.dumps(to_builtins(to_json(op))))
+            print_json(to_builtins(to_json(op)), indent=None)
     elif chosen:
         console = Terminal()
         omitted = len(chosen) - len(shown)

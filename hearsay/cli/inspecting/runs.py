@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import json
 from collections import Counter
 from collections.abc import Sequence
 from contextlib import closing, suppress
@@ -21,7 +20,7 @@ from hearsay.base.exit_codes import ExitCode
 from hearsay.base.spelling import not_one_of
 from hearsay.base.wall_clock import utc_now
 from hearsay.cli.inspecting.no_match import print_no_match
-from hearsay.cli.output.printing import print_text
+from hearsay.cli.output.printing import print_json, print_text
 from hearsay.cli.output.terminal import Terminal
 from hearsay.histories.text.formatting import format_count
 from hearsay.nemesis.kinds.kinds import FAULT_KINDS, unknown_kind_message
@@ -146,7 +145,7 @@ def list_runs(options: RunsOptions, store: Path, *, as_json: bool) -> ExitCode:
     if options.prune:
         return _prune(options, run_filter, store, as_json=as_json)
     if as_json:
-        print(json.dumps([_to_json(store, run) for run in runs], indent=2))
+        print_json([_to_json(store, run) for run in runs])
         return ExitCode.VALID
     if runs:
         _print_table(runs)
@@ -212,7 +211,7 @@ def _prune(options: RunsOptions, run_filter: RunFilter, store: Path, *, as_json:
         max_bytes=round((options.under_gib or 0) * GIB),
     )
     if as_json:
-        print(json.dumps([_to_json(store, run) for run in deleted], indent=2))
+        print_json([_to_json(store, run) for run in deleted])
         return ExitCode.VALID
 
     with closing(RunIndex(store)) as index:

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import ast
-import json
 import re
 import shlex
 from collections.abc import Mapping
@@ -14,7 +13,7 @@ from pathlib import Path
 from hearsay.base.errors import BadInput, BadOption
 from hearsay.base.exit_codes import ExitCode
 from hearsay.base.spelling import not_one_of
-from hearsay.cli.output.printing import print_docstring, print_text
+from hearsay.cli.output.printing import print_docstring, print_json, print_text
 from hearsay.cli.output.terminal import print_columns
 from hearsay.options.system_table import SYSTEMS
 from hearsay.system_under_test.interface.system import System
@@ -95,7 +94,7 @@ def show_systems(name: str | None, *, as_json: bool) -> ExitCode:
     """
     infos = [read_system_info(system) for system in ([name] if name else SYSTEMS)]
     if as_json:
-        print(json.dumps([asdict(info) for info in infos], indent=2))
+        print_json([asdict(info) for info in infos])
     elif name is None:
         print_columns([(info.name, f"{info.summary} {info.settings}".rstrip()) for info in infos])
     else:

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import json
 import random
 from collections.abc import Iterator, Mapping
 from typing import Any, Final, TypeAlias
@@ -12,7 +11,7 @@ from hearsay.base.exit_codes import ExitCode
 from hearsay.base.loading import is_import_path
 from hearsay.base.spelling import not_one_of
 from hearsay.base.units import SECOND, Nanos
-from hearsay.cli.output.printing import print_docstring, print_text
+from hearsay.cli.output.printing import print_docstring, print_json, print_text
 from hearsay.cli.output.terminal import print_columns
 from hearsay.histories.calls.call import Call, Txn, functions_of
 from hearsay.histories.op import ProcessId
@@ -101,7 +100,7 @@ def _stock_workload(name: str, defaults: _Defaults) -> Workload:
 
 def _print_list(known: Mapping[str, Workload], aliases: list[str], *, as_json: bool) -> None:
     if as_json:
-        print(json.dumps([_as_json(listed) for listed in known.values()], indent=2))
+        print_json([_as_json(listed) for listed in known.values()])
         return
 
     rows = [(name, describe_workload(listed).splitlines()[0]) for name, listed in known.items()]
@@ -115,7 +114,7 @@ def _print_list(known: Mapping[str, Workload], aliases: list[str], *, as_json: b
 
 def _print_one(name: str, chosen: Workload, *, as_json: bool) -> None:
     if as_json:
-        print(json.dumps(_as_json(chosen), indent=2))
+        print_json(_as_json(chosen))
         return
 
     if stock_name(name) != name and is_stock(chosen):

@@ -14,7 +14,7 @@ from typing import TextIO
 
 import typer
 
-from hearsay.report.wording import printable
+from hearsay.base.printable import printable, printable_json
 from hearsay.report.wrapping import wrap
 
 
@@ -43,10 +43,14 @@ def print_docstring(text: str) -> None:
     print_text(re.sub(r"(?<![.:\n])\n(?=[\w(`])", " ", text).replace(".  ", ". "))
 
 
-def print_json(text: str) -> None:
-    """Print JSON text, replacing unprintable characters other than newlines by JSON escapes."""
-    escaped = (c if c.isprintable() or c == "\n" else json.dumps(c)[1:-1] for c in text)
-    print(text if text.isprintable() else "".join(escaped))
+def print_json(value: object, *, indent: int | None = 2) -> None:
+    """Print ``value`` as JSON; with an ``indent`` of ``None``, on one line."""
+    text = printable_json(value, indent=indent)
+    try:
+        text.encode(sys.stdout.encoding or "utf-8")
+    except UnicodeEncodeError:  # The stream would write an escape of Python, which is no JSON.
+        text = json.dumps(value, indent=indent)
+    print(text)
 
 
 def print_error(line: str) -> None:

@@ -58,7 +58,7 @@ def _reopen(fd: int, old: TextIO | None, ignored_error: type[OSError]) -> TextIO
     return io.TextIOWrapper(
         io.BufferedWriter(_PipeSafeFile(fd, ignored_error)),
         encoding=getattr(old, "encoding", "utf-8"),
-        errors=getattr(old, "errors", "replace"),
+        errors="backslashreplace",  # A terminal with another encoding must not cost the verdict.
         line_buffering=any(
             getattr(old, flag, False) for flag in ("line_buffering", "write_through")
         ),

@@ -17,7 +17,7 @@ from rich.cells import cell_len
 from rich.table import Table
 from rich.text import Text
 
-from hearsay.report.wording import printable
+from hearsay.base.printable import printable
 from hearsay.report.wrapping import wrap
 
 _GAP: Final = 2

@@ -11,9 +11,9 @@ from rich.segment import Segment
 from rich.table import Table
 from rich.text import Text
 
+from hearsay.base.printable import printable
 from hearsay.cli.output.printing import fit_text
 from hearsay.cli.output.table import table_lines
-from hearsay.report.wording import printable
 
 NON_TTY_WIDTH: Final = 1_000
 """The width of a console that writes to a file or pipe, and wraps nothing."""

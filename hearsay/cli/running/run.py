@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import json
 import os
 import shlex
 from collections.abc import Callable, Mapping
@@ -21,6 +20,7 @@ from hearsay.cli.inspecting.report import open_in_browser
 from hearsay.cli.inspecting.runs import warn_if_large
 from hearsay.cli.output.check_progress import show_progress
 from hearsay.cli.output.planted_bugs import list_bugs
+from hearsay.cli.output.printing import print_json
 from hearsay.cli.output.run_summary import print_run_summary, summary_of
 from hearsay.cli.output.terminal import Terminal
 from hearsay.cli.running.status_line import StatusLine
@@ -127,4 +127,4 @@ class TerminalWatcher(RunWatcher):
         print_run_summary(run, self.console, run.shrink_lines(), verbose=self.verbose)
         self.report = run.report
         if self.as_json:
-            print(json.dumps(summary_of(run), indent=2))
+            print_json(summary_of(run))

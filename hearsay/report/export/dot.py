@@ -12,13 +12,14 @@ from itertools import permutations
 from textwrap import wrap
 from typing import Final
 
+from hearsay.base.printable import printable
 from hearsay.checker.verdicts.verdict import Anomaly
 from hearsay.histories.history import History
 from hearsay.histories.op import Op
 from hearsay.histories.text.notation import describe_call, describe_outcome, time_formatter_for
 from hearsay.report.html.cycle_boxes import boxes_of
 from hearsay.report.html.cycles import names_in_cycle
-from hearsay.report.wording import printable, relevant_elements, value_formatter
+from hearsay.report.wording import relevant_elements, value_formatter
 
 TITLE_WIDTH: Final = 80
 

@@ -9,10 +9,10 @@ the name or position of a group of tracks.
 from __future__ import annotations
 
 import heapq
-import json
 from collections.abc import Iterator, Mapping, Sequence
 from typing import Final, NamedTuple, TypeAlias
 
+from hearsay.base.printable import printable_json
 from hearsay.histories.calls.call import Failed, Indeterminate, Ok, key_of
 from hearsay.histories.cluster.trace import (
     Answered,
@@ -58,7 +58,7 @@ def perfetto(history: History, traces: Mapping[str, Sequence[NodeEvent]]) -> Ite
     """
     yield '{"displayTimeUnit": "ms", "traceEvents": [\n'
     for number, event in enumerate(_events(history, traces)):
-        yield (",\n" if number else "") + json.dumps(event)
+        yield (",\n" if number else "") + printable_json(event)
     yield "\n]}\n"
 
 

@@ -9,12 +9,12 @@ lines for each event::
 
 from __future__ import annotations
 
-import json
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from operator import attrgetter
 
 from hearsay.analysis.diagnosis.messages import Arrow
+from hearsay.base.printable import printable, printable_json
 from hearsay.histories.cluster.trace import (
     Booted,
     NodeEvent,
@@ -23,7 +23,6 @@ from hearsay.histories.cluster.trace import (
 )
 from hearsay.histories.cluster.trace_text import describe_event
 from hearsay.histories.text.formatting import natural_key
-from hearsay.report.wording import printable
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -58,7 +57,7 @@ def shiviz(arrows: Sequence[Arrow], traces: Mapping[str, Sequence[NodeEvent]]) -
         clock[step.host] = clock.get(step.host, 0) + 1
         if not step.is_receive and step.message_index is not None:
             sent[step.message_index] = dict(clock)
-        yield f"{step.host} {json.dumps(clock, sort_keys=True)}"
+        yield f"{step.host} {printable_json(clock, sort_keys=True)}"
         yield f"{step.at_ns / 1e9:.6f} s {printable(step.text)}"
 
 

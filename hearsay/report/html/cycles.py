@@ -19,10 +19,11 @@ from html import escape
 from itertools import accumulate
 from typing import Final, NamedTuple
 
+from hearsay.base.printable import printable
 from hearsay.checker.verdicts.verdict import Anomaly, Dependency
 from hearsay.histories.history import History
 from hearsay.report.html.cycle_boxes import Box, boxes_of
-from hearsay.report.wording import printable, shorten
+from hearsay.report.wording import shorten
 
 EDGES_MAX: Final = 100
 """The most edges that a drawn cycle may have; larger cycles are only described in words."""

@@ -12,6 +12,7 @@ from contextlib import suppress
 from dataclasses import dataclass
 from typing import Final
 
+from hearsay.base.printable import printable
 from hearsay.histories.history import History
 from hearsay.histories.op import FOREVER, Op
 from hearsay.histories.text.notation import describe_extra
@@ -19,7 +20,6 @@ from hearsay.report.wording import (
     describe_answer,
     describe_call,
     describe_interval,
-    printable,
     value_formatter,
 )
 

@@ -11,6 +11,7 @@ from typing import Final
 from jinja2 import Environment
 
 from hearsay.base.errors import ReportError
+from hearsay.base.printable import printable
 from hearsay.checker.metrics.stats import UNAVAILABLE_AFTER, TimeSpan, stats
 from hearsay.checker.verdicts.anomalies import caption_of, headline_of, name_of_kind
 from hearsay.checker.verdicts.failure import diagnosis_of, failure_of, rule_of
@@ -33,11 +34,7 @@ from hearsay.report.html.payload import (
 from hearsay.report.html.templating import jinja_environment, read_static
 from hearsay.report.log_diff import log_diff_rows
 from hearsay.report.text import describe_scope
-from hearsay.report.wording import (
-    as_sentence,
-    printable,
-    relevant_elements,
-)
+from hearsay.report.wording import as_sentence, relevant_elements
 from hearsay.store.verdict_file import describe_verdict, verdict_name
 
 SCRIPT: Final = "report.js"

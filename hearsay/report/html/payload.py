@@ -18,6 +18,7 @@ from typing import Final, TypeAlias
 import numpy as np
 
 from hearsay.analysis.diagnosis.messages import CLIENTS, MESSAGE_KINDS, Messages
+from hearsay.base.printable import printable
 from hearsay.base.units import MS
 from hearsay.checker.inconclusive.vacuity import peak_concurrency
 from hearsay.checker.metrics.stats import TimeSpan
@@ -49,7 +50,6 @@ from hearsay.report.logs.node_logs import Excerpt
 from hearsay.report.wording import (
     describe_answer,
     describe_call,
-    printable,
     relevant_elements,
     shorten,
     value_formatter,

@@ -12,12 +12,9 @@ from typing import Any
 
 from jinja2 import Environment, PackageLoader, StrictUndefined
 
+from hearsay.base.printable import printable
 from hearsay.histories.text.formatting import describe_duration, format_count, list_names
-from hearsay.report.wording import (
-    as_sentence,
-    printable,
-    shorten,
-)
+from hearsay.report.wording import as_sentence, shorten
 
 
 def jinja_environment(package: str, **filters: Callable[..., Any]) -> Environment:

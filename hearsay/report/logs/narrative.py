@@ -15,6 +15,7 @@ from operator import attrgetter
 from typing import Final
 
 from hearsay.analysis.diagnosis.messages import Arrow
+from hearsay.base.printable import printable
 from hearsay.base.units import MS, SECOND, Nanos
 from hearsay.checker.losses.missed_writes import lost_addition
 from hearsay.checker.verdicts.anomalies import headline_of
@@ -41,7 +42,6 @@ from hearsay.report.logs.node_logs import LogLine, NodeLogs
 from hearsay.report.wording import (
     describe_answer,
     describe_call,
-    printable,
     relevant_elements,
     value_formatter,
 )

@@ -19,11 +19,11 @@ from pathlib import Path
 from typing import Final
 
 from hearsay.analysis.diagnosis.messages import distance_to_nearest
+from hearsay.base.printable import printable
 from hearsay.base.units import SECOND, Nanos
 from hearsay.histories.cluster.log_lines import decode_log
 from hearsay.histories.cluster.observation import HostAddress, LogSize, Observation, ProxyPort
 from hearsay.histories.op import FOREVER
-from hearsay.report.wording import printable
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

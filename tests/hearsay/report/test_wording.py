@@ -4,18 +4,13 @@ from __future__ import annotations
 
 import pytest
 
+from hearsay.base.printable import printable
 from hearsay.histories.calls.call import (
     Ok,
     Read,
     Write,
 )
-from hearsay.report.wording import (
-    TEXT_MAX,
-    describe_answer,
-    describe_call,
-    printable,
-    shorten,
-)
+from hearsay.report.wording import TEXT_MAX, describe_answer, describe_call, shorten
 from tests.hearsay.report.html.hostile import NASTY
 
 

@@ -48,7 +48,7 @@ def test_a_pipe_gets_whole_lines_unless_a_width_is_set(
     monkeypatch.setenv("COLUMNS", "30")
     Terminal().print(long)
     print_error(long)
-    print_json(json.dumps(long))
+    print_json(long)
     out, err = capsys.readouterr()
     assert max(map(len, err.splitlines())) <= 30
     assert err.split() == long.split()
@@ -103,8 +103,8 @@ def test_a_headline_has_a_colour_only_where_that_is_wanted(
 
 
 def test_json_keeps_its_meaning(capsys: pytest.CaptureFixture[str]) -> None:
-    value = {"text": NASTY, "other": "é \U000e0001"}
-    print_json(json.dumps(value, ensure_ascii=False, indent=1))
+    value = {"text": NASTY, "other": "é \x9b\u2028\ud800"}
+    print_json(value)
     out = capsys.readouterr().out
     assert out.replace("\n", "").isprintable()
     assert json.loads(out) == value
