@@ -7,7 +7,6 @@ pytest marker, ``run.json``, the HTML pages, and the command that repeats a run.
 from __future__ import annotations
 
 import random
-import shlex
 from collections.abc import Collection, Iterator, Mapping
 from dataclasses import dataclass, replace
 from pathlib import Path
@@ -16,6 +15,7 @@ from typing import Annotated, Any, Final, TypeAlias, get_args, get_type_hints
 from msgspec import NODEFAULT, Struct, structs
 
 from hearsay.base.seeds import derive_rng
+from hearsay.base.shell_words import join_words
 from hearsay.options.ineffective import without_ineffective
 from hearsay.options.option_types import (
     ASSIGNMENT_DICT,
@@ -412,7 +412,7 @@ class RunOptions(Struct, frozen=True, kw_only=True):
         if "system" in given:  # A system may have other defaults than Hearsay.
             given |= {"workload": self.workload, "nodes": self.nodes}
         given |= {"workload_place": self.workload_place, "workload_alias": self.workload_alias}
-        return shlex.join(("hearsay", "run", *as_arguments(given)))
+        return join_words(("hearsay", "run", *as_arguments(given)))
 
 
 def _declared_options() -> Iterator[RunOption]:

@@ -11,7 +11,6 @@ import importlib
 import importlib.util
 import os
 import re
-import shlex
 import sys
 from importlib import metadata
 from pathlib import Path
@@ -19,6 +18,7 @@ from pathlib import Path
 from hearsay.base.errors import BadInput, BadOption
 from hearsay.base.installation import DISTRIBUTION
 from hearsay.base.loading import files_of, load
+from hearsay.base.shell_words import join_words, quote_word
 from hearsay.base.spelling import not_one_of
 from hearsay.nemesis.kinds.catalogue import Catalogue
 from hearsay.nemesis.kinds.supported import catalogue_of
@@ -243,7 +243,7 @@ def _refuse_other_files(import_path: str) -> None:
         raise BadOption(
             "--system",
             f"{path} is not a Python file. If it describes a campaign, run: hearsay campaign"
-            f" {shlex.quote(path)}",
+            f" {quote_word(path)}",
         )
     if "/" in path or os.path.exists(path):  # noqa: PTH110  It never raises.
         raise BadOption(
@@ -279,5 +279,5 @@ def install_command(extra: str) -> str:
         if requirement.endswith(marker)
     ]
     if importlib.util.find_spec("pip") is None:  # uv makes environments without it.
-        return shlex.join(["uv", "pip", "install", *packages, "--python", sys.executable])
-    return shlex.join([sys.executable, "-m", "pip", "install", *packages])
+        return join_words(["uv", "pip", "install", *packages, "--python", sys.executable])
+    return join_words([sys.executable, "-m", "pip", "install", *packages])

@@ -32,6 +32,7 @@ _UNBREAKABLE: Final = re.compile(
     r"|(?:(?=\S*/)|(?<=  ))\S++(?<=\w)(?:(?: \w+){0,2} \w[^\s/]*/\S*)+"
     r"|\([^()]{1,16}\)\S*"  # A short remark: (2 more)
     r"|--[\w-]+ \w\S*"  # An option with its value: --seed 7
+    rf"|--[\w-]+ (?=\$?'){_ARGUMENT}"  # The same in quotes, where each blank counts: --set 'a=b c'
     r"|\S+(?: (?:s|ms)\b\S*)?"  # Any other word, with its unit: 1.5 s
 )
 _COMMAND_PART: Final = re.compile(rf"(?:hearsay |--?[\w-]+ (?!--))?{_ARGUMENT}")

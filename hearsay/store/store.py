@@ -14,7 +14,6 @@
 from __future__ import annotations
 
 import os
-import shlex
 import shutil
 from collections.abc import Iterator
 from contextlib import suppress
@@ -35,6 +34,7 @@ from hearsay.base.files import (
     wrap_os_errors,
     write_atomically,
 )
+from hearsay.base.shell_words import join_words
 from hearsay.base.spelling import did_you_mean
 from hearsay.base.stored_data import formats
 from hearsay.base.stored_data.documents import (
@@ -89,7 +89,7 @@ class RunDirectory:
         """Return the command ``hearsay VERB`` for this run, as typed in the current directory."""
         is_in_default_store = self.path.resolve() == (DEFAULT_STORE / self.name).resolve()
         run = self.name if is_in_default_store else str(short_path(self.path))
-        return shlex.join(("hearsay", verb, run, *options))
+        return join_words(("hearsay", verb, run, *options))
 
     @property
     def record(self) -> Path:

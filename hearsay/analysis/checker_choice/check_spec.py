@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import shlex
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import dataclass, replace
 from typing import TYPE_CHECKING, Any, Final, TypeAlias
@@ -12,6 +11,7 @@ import msgspec
 from hearsay.analysis.checks import run_checker
 from hearsay.base.errors import BadInput, BadOption
 from hearsay.base.loading import is_import_path, load
+from hearsay.base.shell_words import quote_word
 from hearsay.base.spelling import not_one_of
 from hearsay.checker.interface.base import Checker
 from hearsay.checker.interface.function_checker import CheckerFunction, as_checkers
@@ -399,7 +399,7 @@ def _spec_for_workload(
         raise BadInput(
             f"this journal was made with the custom workload {name}, and Hearsay never runs code"
             " just because a file names it; if you trust that code, add --workload"
-            f" {shlex.quote(recorded_path)}, or check the run by its name"
+            f" {quote_word(recorded_path)}, or check the run by its name"
         )
     else:
         alias = resolve_alias(name, is_foreign=header is None)

@@ -7,7 +7,6 @@ test, and where the file cannot show what the system guarantees, the suggestion 
 
 from __future__ import annotations
 
-import shlex
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from dataclasses import dataclass, field
 from typing import Final, Self
@@ -16,6 +15,7 @@ from msgspec import Struct
 
 from hearsay.analysis.checker_choice.check_spec import CheckOptions, check_spec_of
 from hearsay.base.printable import printable_json
+from hearsay.base.shell_words import quote_word
 from hearsay.checker.unknown_initial_state.unwritten_values import unwritten_values
 from hearsay.histories.calls.call import (
     Failed,
@@ -207,5 +207,5 @@ def initial_state_hint(history: History, evidence: Iterable[Op], *, in_real_time
     if key not in seen or len(set(map(value_key, seen.values()))) > 1:
         # One value for all keys would turn the first reads of the others into violations.
         return f"{message} If the keys did not begin empty, add {unknown}"
-    quoted = shlex.quote(printable_json(seen[key]))
+    quoted = quote_word(printable_json(seen[key]))
     return f"{message} If it did not begin empty, add --initial {quoted}, or {unknown}"

@@ -2,11 +2,11 @@
 
 from __future__ import annotations
 
-import shlex
 from collections.abc import Mapping
 from dataclasses import replace
 from functools import partial
 
+from hearsay.base.shell_words import join_words
 from hearsay.built_in_cluster.simulated.debugger import debug, find_step
 from hearsay.built_in_cluster.simulated.exploration.explorers import EXPLORERS, explorer_of
 from hearsay.built_in_cluster.simulated.exploration.swarm import sample_plan
@@ -50,7 +50,7 @@ class SimulatedWorld(InMemory, Simulator[SimulatedPlan]):
 
     def command(self, seed: int, given: GivenOptions) -> str:
         argv = ("hearsay", "simulate", "--seeds", f"{seed}..{seed}", *as_arguments(given))
-        return shlex.join(argv if self._explore == RANDOM else (*argv, "--explore", self._explore))
+        return join_words(argv if self._explore == RANDOM else (*argv, "--explore", self._explore))
 
     def plan_again(
         self, run: RunDirectory, continuation: RunOptions | None = None

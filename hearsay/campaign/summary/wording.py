@@ -3,13 +3,13 @@
 from __future__ import annotations
 
 import math
-import shlex
 from collections import Counter
 from collections.abc import Iterator, Mapping, Sequence
 from typing import Final, NamedTuple, assert_never
 
 from hearsay.base.exit_codes import ExitCode
 from hearsay.base.printable import printable
+from hearsay.base.shell_words import join_words
 from hearsay.base.units import MS
 from hearsay.campaign.code_changes.line_tracker import LinesSummary
 from hearsay.campaign.ending.stopped_runs import StoppedRun
@@ -267,7 +267,7 @@ def describe_repeatability(group: FailureGroup) -> str:
 
 def shrink_command(group: FailureGroup) -> str:
     """Return the command that goes on shrinking a failure in the default store."""
-    return shlex.join(("hearsay", "shrink", *group.shrink_arguments))
+    return join_words(("hearsay", "shrink", *group.shrink_arguments))
 
 
 def earlier_lines(summary: Summary) -> list[str]:

@@ -2,9 +2,10 @@
 
 from __future__ import annotations
 
-import shlex
 from collections.abc import Mapping, Sequence
 from typing import Final, NamedTuple
+
+from hearsay.base.shell_words import join_words
 
 
 class _OurFlag(NamedTuple):
@@ -54,7 +55,7 @@ def translate_maelstrom_args(arguments: Sequence[str]) -> list[str]:
     has_maelstrom_settings = "--set" in argv  # Flags such as --bin have become settings.
     if "--system" not in flags and has_maelstrom_settings:
         argv = ["--system", "maelstrom", *argv]
-    command = shlex.join(("hearsay", "run", *argv))
+    command = join_words(("hearsay", "run", *argv))
     return ["That is Maelstrom's spelling. Here the command is:", f"  {command}", *notes]
 
 

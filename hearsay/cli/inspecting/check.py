@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import io
 import json
-import shlex
 from collections import Counter
 from collections.abc import Callable, Mapping, Sequence
 from contextlib import nullcontext, redirect_stdout
@@ -17,6 +16,7 @@ from hearsay.api.check import check
 from hearsay.base.errors import BadInput, BadOption
 from hearsay.base.exit_codes import ExitCode, worst
 from hearsay.base.garbage_collection import suspend_gc
+from hearsay.base.shell_words import join_words
 from hearsay.cli.arguments.options import typed_options
 from hearsay.cli.errors import explain_failure
 from hearsay.cli.output.check_progress import show_progress
@@ -136,7 +136,7 @@ def recheck_run(
 def _command(target: str, file: Path | None, options: Sequence[str]) -> str:
     """Return the command that reads ``target`` again; a pipe must be filled again for that."""
     is_piped = file is not None and is_pipe(file)
-    command = shlex.join(("hearsay", "check", "-" if is_piped else target, *options))
+    command = join_words(("hearsay", "check", "-" if is_piped else target, *options))
     return f"... | {command}" if is_piped else command
 
 

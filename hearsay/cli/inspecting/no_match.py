@@ -2,11 +2,11 @@
 
 from __future__ import annotations
 
-import shlex
 from collections.abc import Callable, Mapping
 from dataclasses import replace
 from typing import Any, Final
 
+from hearsay.base.shell_words import quote_word
 from hearsay.cli.output.terminal import Terminal
 from hearsay.histories.text.formatting import format_count
 
@@ -49,5 +49,5 @@ def print_no_match(
 
 def _format_flag(option: str, value: object) -> str:
     values = value if isinstance(value, tuple) else (value,)
-    args = (f"{item:g}" if isinstance(item, float) else shlex.quote(str(item)) for item in values)
+    args = (f"{item:g}" if isinstance(item, float) else quote_word(str(item)) for item in values)
     return " ".join(f"{option} {arg}" for arg in args)

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import shlex
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
 from pathlib import Path
@@ -10,6 +9,7 @@ from pathlib import Path
 from hearsay.analysis.checker_choice.check_spec import DEFAULT_CHECK_OPTIONS, check_spec_of
 from hearsay.analysis.inspector import read_traces
 from hearsay.base.errors import BadInput
+from hearsay.base.shell_words import join_words
 from hearsay.histories.cluster.event import Event, JournalHeader
 from hearsay.histories.cluster.trace import NodeEvent
 from hearsay.histories.formats.codec import Codec
@@ -61,7 +61,7 @@ def read_source(target: str, store: Path, *, with_traces: bool = False) -> Loade
     """
     if (path := history_file(target, store)) is not None:
         if find_traces(path):
-            command = shlex.join(("hearsay", "check", str(path)))
+            command = join_words(("hearsay", "check", str(path)))
             raise BadInput(f"{path} contains traces of nodes, not a history; try: {command}")
         with spool_if_pipe(path) as file:
             parsed = read_history(file, codec_of(read_header(file)))

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import ast
 import re
-import shlex
 from collections.abc import Mapping
 from dataclasses import asdict, dataclass
 from importlib.util import find_spec
@@ -12,6 +11,7 @@ from pathlib import Path
 
 from hearsay.base.errors import BadInput, BadOption
 from hearsay.base.exit_codes import ExitCode
+from hearsay.base.shell_words import quote_word
 from hearsay.base.spelling import not_one_of
 from hearsay.cli.output.printing import print_docstring, print_json, print_text
 from hearsay.cli.output.terminal import print_columns
@@ -120,7 +120,7 @@ def copy_system(name: str | None, destination: Path) -> ExitCode:
     if name is None:
         raise BadOption("--copy", f"name the system to copy: {', '.join(SYSTEMS)}")
     write_new_file(destination, read_system_file(file_of(name), destination))
-    print_text(f"Wrote {destination}. To test it: hearsay run {shlex.quote(str(destination))}")
+    print_text(f"Wrote {destination}. To test it: hearsay run {quote_word(str(destination))}")
     return ExitCode.VALID
 
 

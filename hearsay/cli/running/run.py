@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import os
-import shlex
 from collections.abc import Callable, Mapping
 from contextlib import AbstractContextManager, nullcontext
 from dataclasses import dataclass
@@ -15,6 +14,7 @@ from rich.console import Console
 from hearsay.analysis.progress import CheckProgress
 from hearsay.api.run import run
 from hearsay.base.exit_codes import ExitCode
+from hearsay.base.shell_words import join_words
 from hearsay.base.units import Nanos
 from hearsay.cli.inspecting.report import open_in_browser
 from hearsay.cli.inspecting.runs import warn_if_large
@@ -87,7 +87,7 @@ def _campaign_hint(options: RunOptions) -> str:
     entry = SYSTEMS.get(options.system)
     if entry is not None and entry.has_one_workload:
         kept["workload"] = options.workload_alias or options.workload
-    command = shlex.join(("hearsay", "campaign", *system, *as_arguments(kept)))
+    command = join_words(("hearsay", "campaign", *system, *as_arguments(kept)))
     return f"One run proves little. To make many: {command}"
 
 

@@ -19,6 +19,7 @@ from typing import Final
 from hearsay.base.errors import BadInput, BadOption
 from hearsay.base.exit_codes import ExitCode
 from hearsay.base.installation import DISTRIBUTION
+from hearsay.base.shell_words import join_words, quote_word
 from hearsay.cli.output.printing import print_text
 from hearsay.cli.scaffolding.starters import DEFAULT_STARTER, install_commands, starter_files
 from hearsay.cli.scaffolding.system_discovery import NamedSystem, find_system
@@ -162,7 +163,7 @@ def _final_steps(noxfile: Path, needed: list[Path], *, deterministic: bool) -> l
         steps.append("Install nox: pip install nox")
     steps.append(f"Try it for one minute:\n     {_nox_command(noxfile, Path.cwd())} -- --budget 1m")
     if ignored := [_display_path(path) for path in needed if _is_ignored(path)]:
-        command = shlex.join(("git", "add", "--force", *ignored))
+        command = join_words(("git", "add", "--force", *ignored))
         steps.append(f"Git ignores files that the job needs, so add them:\n     {command}")
     steps.append("Commit these files and push them to GitHub; see 'hearsay docs ci'.")
     return steps
@@ -196,7 +197,7 @@ def _file_contains(path: Path, text: str) -> bool:
 def _nox_command(noxfile: Path, start: Path) -> str:
     """Return the command that runs the campaign from the directory ``start``."""
     path = os.path.relpath(noxfile, start)
-    return "nox -s nightly" if path == "noxfile.py" else f"nox -f {shlex.quote(path)} -s nightly"
+    return "nox -s nightly" if path == "noxfile.py" else f"nox -f {quote_word(path)} -s nightly"
 
 
 def _render(template: str, /, **values: str) -> bytes:

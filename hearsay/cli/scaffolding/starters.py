@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import os
-import shlex
 from dataclasses import dataclass
 from importlib.util import find_spec
 from pathlib import Path
@@ -11,6 +10,7 @@ from typing import Final, NamedTuple
 
 from hearsay.base.errors import BadInput
 from hearsay.base.exit_codes import ExitCode
+from hearsay.base.shell_words import quote_word
 from hearsay.cli.inspecting.systems import read_system_file, write_new_file
 from hearsay.cli.manual import manual_root
 from hearsay.cli.output.printing import print_text
@@ -84,7 +84,7 @@ def write_starter(name: str, destination: Path) -> ExitCode:
         if path == destination or not os.path.lexists(path):
             write_new_file(path, text)
     print_text(f"Wrote {destination}, which tests {_STARTERS[name].subject}. Try it:\n")
-    for command in (*install_commands(name), f"hearsay run {shlex.quote(str(destination))}"):
+    for command in (*install_commands(name), f"hearsay run {quote_word(str(destination))}"):
         print(f"  {command}")  # A command must stay on one line, so that it can be copied.
     print_text(
         "\nTo test your own system, change the lines that are marked with TODO."
