@@ -7,7 +7,7 @@ from collections.abc import Callable, Mapping
 from contextlib import AbstractContextManager, nullcontext
 from dataclasses import dataclass
 from pathlib import Path
-from typing import Any
+from typing import Any, Final
 
 from rich.console import Console
 
@@ -24,12 +24,24 @@ from hearsay.cli.output.printing import print_json
 from hearsay.cli.output.run_summary import print_run_summary, summary_of
 from hearsay.cli.output.terminal import Terminal
 from hearsay.cli.running.status_line import StatusLine
-from hearsay.options.options import RunOptions, as_arguments
+from hearsay.options.options import OPTIONS, RunOptions, as_arguments
 from hearsay.options.system_table import BUILT_IN, SYSTEMS
 from hearsay.store.store import RunDirectory
 from hearsay.system_under_test.programs.processes import tree
 from hearsay.worlds.run_result import RunResult
 from hearsay.worlds.world import RunWatcher
+
+_SUBJECT_OPTIONS: Final = (
+    "workload",
+    "option",
+    "consistency-model",
+    "nodes",
+    "network",
+    "reads",
+    "bug",
+    "machine",
+)
+"""The options that say what is tested, besides the system and its settings."""
 
 
 def make_runs(
@@ -75,18 +87,28 @@ def make_runs(
         open_in_browser(watcher.report, console)
     if not quiet:
         if worst and repeat == 1:  # A result is true if it is valid.
-            console.print(_campaign_hint(worst.options), style="dim")
+            console.print(_campaign_hint(worst.options, raw_options), style="dim")
         warn_if_large(store, console)
     return worst.exit_code
 
 
-def _campaign_hint(options: RunOptions) -> str:
-    """Return the line that follows a valid run."""
-    system = () if options.system == BUILT_IN else (options.system,)
-    kept: dict[str, Any] = {"settings": options.settings, "deterministic": options.deterministic}
+def _campaign_hint(options: RunOptions, raw_options: Mapping[str, Any]) -> str:
+    """Return the line that follows a valid run.
+
+    The campaign keeps what the user chose to test. It varies the faults, the load and the seed.
+    """
+    typed = {name for name in _SUBJECT_OPTIONS if raw_options.get(OPTIONS[name].identifier)}
     entry = SYSTEMS.get(options.system)
-    if entry is not None and entry.has_one_workload:
-        kept["workload"] = options.workload_alias or options.workload
+    has_one_workload = entry is not None and entry.has_one_workload
+    # Other workloads may not know this one's options, or its consistency model.
+    if has_one_workload or not typed.isdisjoint({"option", "consistency-model"}):
+        typed.add("workload")
+
+    fields = ["settings", "deterministic", *(OPTIONS[name].field for name in typed)]
+    if "workload" in typed:
+        fields += ["workload_place", "workload_alias"]
+    kept = {field: getattr(options, field) for field in fields}
+    system = () if options.system == BUILT_IN else (options.system,)
     command = join_words(("hearsay", "campaign", *system, *as_arguments(kept)))
     return f"One run proves little. To make many: {command}"
 

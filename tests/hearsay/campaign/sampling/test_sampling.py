@@ -534,7 +534,8 @@ def test_a_valid_run_names_the_campaign(tmp_path: Path) -> None:
     more = ("--workload", "set", "--nodes", "1", "--faults", "none", "--time", "2")
     done = hearsay("run", *system, *more, "--store", tmp_path)
     assert done.returncode == 0, done
-    assert f"hearsay campaign {shlex.join(system)}\n" in done.stdout
+    hint = f"hearsay campaign {shlex.quote(system[0])} --workload set --set syncs=no --nodes 1"
+    assert f"{hint}\n" in done.stdout
 
 
 POOL = '[[matrix]]\nworld = "live"\nrandomize = true\nseeds = "1..45"\nfault_pool = {}\n'
