@@ -262,7 +262,8 @@ def _with_integer_times(ops: tuple[Op, ...]) -> tuple[Op, ...]:
     Raises:
         MalformedHistory: A time is not a finite number.
     """
-    if not any(isinstance(op.invoked, float) or isinstance(op.completed, float) for op in ops):
+    kinds = {type(op.invoked) for op in ops} | {type(op.completed) for op in ops}
+    if not any(issubclass(kind, float) for kind in kinds):
         return ops
     for op in ops:
         # The comparisons are negated so that NaN fails them, too.

@@ -27,17 +27,27 @@ def guess_unit(times: Sequence[float]) -> str | None:
     """
     earliest = min(times)
     latest = max(times)
+    unit = date_unit(earliest)
+    if unit and (latest - earliest) * 1000 < earliest:
+        return unit
+    has_fractions = set(map(type, times)) != {int} and any(time % 1 for time in times)
+    return "s" if has_fractions else None
+
+
+def date_unit(time: float) -> str | None:
+    """Return the unit in which ``time`` is a plausible date; ``None`` if there is none."""
     for unit, nanos in TIME_UNITS.items():
-        is_date = _PLAUSIBLE_EPOCH_S[0] <= earliest * nanos // SECOND < _PLAUSIBLE_EPOCH_S[1]
-        if is_date and (latest - earliest) * 1000 < earliest:
+        if _PLAUSIBLE_EPOCH_S[0] <= time * nanos // SECOND < _PLAUSIBLE_EPOCH_S[1]:
             return unit
-    return "s" if any(time % 1 for time in times) else None
+    return None
 
 
 def to_nanos(times: Sequence[float], unit: str) -> list[int]:
     """Convert finite times from ``unit``, and count them from the start; see ``time_origin``."""
     nanos = TIME_UNITS[unit]
     origin = time_origin(min(times), nanos)
+    if (origin, nanos) == (0, 1):
+        return list(map(round, times))
     return [round((time - origin) * nanos) for time in times]
 
 

@@ -31,12 +31,13 @@ from hearsay.analysis.checker_choice.check_spec import (
 from hearsay.analysis.checker_choice.hints import initial_state_hint, suggest_options
 from hearsay.analysis.checks import Evidence, run_checks
 from hearsay.analysis.progress import CHECK_SECONDS, CheckProgress, budget_of
+from hearsay.api.rivals import check_with_rivals, passed_deadline
 from hearsay.base.errors import BadInput, BadOption, ReportError
 from hearsay.base.files import confined, write_atomically
 from hearsay.base.loading import import_path_of, instance_of
 from hearsay.base.printable import printable_json
 from hearsay.base.spelling import not_one_of
-from hearsay.checker.interface.base import Budget, Checker, Deadline
+from hearsay.checker.interface.base import Budget, Checker
 from hearsay.checker.interface.function_checker import CheckerFunction, is_checker
 from hearsay.checker.interface.model import Model
 from hearsay.checker.linearizability.weaker.conditions import WeakerChecker
@@ -59,7 +60,8 @@ from hearsay.histories.calls.values import unpacking_hint
 from hearsay.histories.cluster.event import Event, JournalHeader
 from hearsay.histories.errors import MalformedHistory
 from hearsay.histories.formats.in_memory import are_jepsen_entries, read_items
-from hearsay.histories.formats.read import FORMATS, ParsedHistory, read_header, read_history
+from hearsay.histories.formats.parsed import ParsedHistory
+from hearsay.histories.formats.read import FORMATS, read_header, read_history
 from hearsay.histories.formats.times import UNTIMED_NOTE, unit_note
 from hearsay.histories.formats.traces import find_traces
 from hearsay.histories.history import History
@@ -286,7 +288,8 @@ def _check_operations(
 
     progress.on_check(len(parsed.history.ops))
     budget = replace(budget, bytes_max=budget.bytes_max // requested.jobs)
-    result = _check_nil_readings(name, parsed, requested, spec, budget)
+    check_reading = partial(_check_nil_readings, name, requested=requested, spec=spec)
+    result = check_with_rivals(parsed, spec, budget, check_reading)
     if spec.is_default and not result and has_versioned_puts(parsed.history):
         raise BadInput(f"{name}: {_NO_REGISTER}; it fits --model versioned-kv")
     skipped = _skipped_warnings(parsed.events, spec, has_files=bool(run_verdicts))
@@ -556,8 +559,7 @@ def _check_nil_readings(
     (history, left_out), *others = parsed.with_nil_reads
     counted = replace(parsed, history=history, left_out=left_out, alternatives=tuple(others))
     # A file that is valid with these reads is valid without them, so one check is mostly enough.
-    # A violation that it finds is never shown, and so gets no time for a smaller proof.
-    without_shrinking = replace(budget, on_violation=_passed_deadline)
+    without_shrinking = replace(budget, on_violation=passed_deadline)
     with_nil = _check_alternatives(path, counted, requested, spec, without_shrinking)
     if with_nil:  # It is valid.
         return with_nil
@@ -579,10 +581,6 @@ def _check_nil_readings(
     )
     undecided = Inconclusive(Cause.INCOMPLETE_EVIDENCE, detail)
     return replace(without_nil, verdicts={**without_nil.verdicts, "nil-reads": undecided})
-
-
-def _passed_deadline() -> Deadline:
-    return lambda: True
 
 
 def _check_alternatives(

@@ -8,7 +8,11 @@ from __future__ import annotations
 
 import codecs
 from collections.abc import Iterable, Iterator
+from io import IncrementalNewlineDecoder
+from itertools import chain
 from typing import Final, NamedTuple
+
+ENCODING: Final = "utf-8-sig"
 
 
 class Location(NamedTuple):
@@ -45,10 +49,13 @@ class NotText(ValueError):
 
 
 def decode_blocks(blocks: Iterable[bytes]) -> Iterator[str]:
-    """Yield the text of the consecutive blocks of a file.  Raises NotText."""
+    """Yield the text of the blocks of a file, with "\\n" for any line end.  Raises NotText."""
+    utf8 = codecs.getincrementaldecoder(ENCODING)()
+    decoder = IncrementalNewlineDecoder(utf8, translate=True)
     location = FILE_START
     try:
-        for piece in codecs.iterdecode(blocks, "utf-8-sig"):
+        for block in chain(blocks, [b""]):
+            piece = decoder.decode(block, final=not block)
             # A crash leaves zero bytes in a file, and so does UTF-16 without a byte-order mark.
             if (zero := piece.find("\0")) >= 0:
                 raise NotText(0, location.after(piece, zero))

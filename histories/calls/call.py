@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import dataclasses
 import re
-from collections.abc import Iterator, Mapping
+from collections.abc import Callable, Iterator, Mapping
 from enum import Enum
 from functools import cache, partial
 from inspect import Parameter, Signature
@@ -595,6 +595,10 @@ class Ok(
         if self.version is UNSET:
             return Ok, self.values
         return partial(Ok, version=self.version), self.values
+
+
+ok_with: Final[Callable[[tuple[Value, ...]], Ok]] = partial(_construct, Ok)
+"""``ok_with(values)`` is ``Ok(*values)``, but several times as fast."""
 
 
 class Code(Enum):

@@ -11,19 +11,20 @@ absent, or that its value is unknown. All readings are returned, the likeliest f
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Container, Iterable, Iterator, Sequence
+from collections.abc import Container, Iterable, Iterator, Mapping, Sequence
+from itertools import chain
 from operator import attrgetter
-from typing import Final, NamedTuple
+from typing import Any, Final, NamedTuple
 
 from msgspec import Struct
 
-from hearsay.base.units import Nanos
 from hearsay.histories.calls.call import Indeterminate, Ok, Txn, Write
 from hearsay.histories.formats.codec import (
     AmbiguousCodec,
     Codec,
     CodecError,
     Decoded,
+    DecodedOp,
     InitialValues,
     LeftOut,
     unknown_field,
@@ -32,95 +33,57 @@ from hearsay.histories.formats.codec import (
 from hearsay.histories.formats.codecs.base import NIL_READ, NO_KEY_READ, to_text
 from hearsay.histories.formats.entry import HistoryEntry
 from hearsay.histories.formats.nemesis_entries import faults_of
-from hearsay.histories.formats.times import Times, times_of
+from hearsay.histories.formats.parsed import ParsedHistory, Reading
+from hearsay.histories.formats.times import in_index_order, times_of
+from hearsay.histories.formats.transcript import Transcript
 from hearsay.histories.history import History, InitialState
-from hearsay.histories.op import FOREVER, Op, ProcessId
+from hearsay.histories.op import FOREVER, Op
 
-ORPHAN_COMPLETIONS: Final = "completions without an invocation"
+NOT_CALLS: Final = "entries of the type info that belong to no call"
 NO_ORDER_NOTE: Final = (
     "The file does not say when calls began and ended, so all of them count as concurrent."
 )
 
 
-class Reading(NamedTuple):
-    """One sensible way to read a file, with what it leaves out."""
-
-    history: History
-    left_out: tuple[tuple[str, int], ...]
-
-
-class Assembled(NamedTuple):
-    """Another tool's history, converted to operations.
-
-    Attributes:
-        left_out: The reasons why parts of the file were left out, each with a count.
-        notes: Sentences about how the file was read.
-        timed: True if the times are those of the file; otherwise they only give an order.
-        time_unit: The unit of the file's times; ``None`` if nothing shows it.
-        alternatives: The other readings of the file, if it is ambiguous.
-        with_nil_reads: If reads of nil were left out, the readings in which the key was absent.
-    """
-
-    history: History
-    left_out: tuple[tuple[str, int], ...]
-    notes: tuple[str, ...]
-    timed: bool
-    time_unit: str | None
-    alternatives: tuple[Reading, ...]
-    with_nil_reads: tuple[Reading, ...]
-
-
-def assemble(
-    entries: Sequence[HistoryEntry],
-    codec: Codec,
-    *,
-    nemesis: Sequence[HistoryEntry] = (),
-    unparsed: Counter[str] | None = None,
-    nil_is_absent: bool = False,
-    in_order: bool = True,
-    time_unit: str | None = None,
-) -> Assembled:
-    """Pair invocations with completions, and return the resulting history.
+def assemble(transcript: Transcript, codec: Codec) -> ParsedHistory:
+    """Pair invocations with completions, and return the resulting history, as yet without rivals.
 
     If a process calls again after an indeterminate outcome, the old call gets a new process (see
     ``Op.left_by``). So does each operation after the first, if a call stands for several (such as
     the ``:drain`` of a queue).
 
-    Args:
-        entries: In the order of the file, without those of the nemesis.
-        codec: Says what the entries mean.
-        nemesis: The entries of the nemesis, which become faults.
-        unparsed: Counts what the file's parser has left out, by reason.
-        nil_is_absent: True if a read of nil means that the key was absent.
-        in_order: True if the entries are roughly in the order in which they happened.
-        time_unit: The unit of the entries' times; see ``times_of``.
-
     Raises:
         CodecError: The entries of a process are out of order, or an entry does not fit the codec.
     """
-    has_invocations = not entries or any(entry.type == "invoke" for entry in entries)
-    times = times_of(entries, in_order=in_order and has_invocations, unit=time_unit)
+    entries = in_index_order(transcript.entries)
+    is_paired = has_invocations(entries)
+    times = times_of(entries, in_order=transcript.in_order and is_paired, unit=transcript.time_unit)
+    faults = faults_of(transcript.nemesis, entries, times)
+    times_ns = times.nanos
+    if times.order:
+        entries = [entries[position] for position in times.order]
+        times_ns = [times_ns[position] for position in times.order]
+
     adapted = codec.adapt_to(entries)
-    if nil_is_absent:
+    if transcript.nil_is_absent:
         adapted = with_nil_reads(adapted)
     known_fields = adapted.vocabulary.fields
-    left_out = Counter(unparsed)
-    unknown_fields = (name for entry in entries for name in entry.unknown_fields)
-    left_out += count_unknown_fields(name for name in unknown_fields if name not in known_fields)
+    names = chain.from_iterable([entry.unknown_fields for entry in entries if entry.unknown_fields])
+    unknown_fields = Counter(name for name in names if name not in known_fields)
+    left_out = transcript.left_out + count_unknown_fields(unknown_fields.elements())
 
     notes = times.notes
-    if has_invocations:
-        spans = _pair_entries(entries, times.nanos, left_out)
+    if is_paired:
+        spans = _pair_entries(entries, times_ns, adapted, left_out)
+    elif times.measured:
+        spans = _lone_completions(entries, times_ns)
     else:
-        spans = _lone_completions(entries, times)
-        if not times.measured:
-            notes = (NO_ORDER_NOTE,)
-    spans.sort(key=attrgetter("began", "position"))
-    next_process = max((entry.process for entry in entries), default=0) + 1
-    faults = faults_of(nemesis, entries, times)
+        spans = _lone_completions(entries, [0] * len(entries))
+        notes = (NO_ORDER_NOTE,)
+    last_spans = {span.invocation.process: span for span in spans}
 
     def build_reading(calls: Iterable[Sequence[Decoded]]) -> Reading:
-        built = _build_operations(spans, calls, next_process, known_fields=known_fields)
+        built = _build_operations(spans, calls, last_spans, known_fields=known_fields)
         history = History(tuple(built.ops), faults, initial=_initial_state(built.setup))
         return Reading(history, tuple((left_out + built.left_out).items()))
 
@@ -129,7 +92,8 @@ def assemble(
     readings, nil_readings = [], []
     alternatives = adapted.alternatives() if isinstance(adapted, AmbiguousCodec) else ()
     for variant in (adapted, *alternatives):
-        calls = [tuple(variant.read(span.invocation, span.completion)) for span in spans]
+        read = variant.read
+        calls = [tuple(read(span.invocation, span.completion)) for span in spans]
         readings.append(build_reading(calls))
         # The likeliest reading decides for all variants whether they get a second reading.
         if _leaves_out_nil_reads(readings[0]):
@@ -138,15 +102,21 @@ def assemble(
             )
 
     best, *others = readings
-    return Assembled(
+    return ParsedHistory(
         history=best.history,
         left_out=best.left_out,
-        notes=notes,
+        notes=(*transcript.notes, *notes),
         timed=times.measured,
         time_unit=times.unit,
+        unknown_fields=frozenset(unknown_fields),
         alternatives=tuple(others),
         with_nil_reads=tuple(nil_readings),
     )
+
+
+def has_invocations(entries: Sequence[HistoryEntry]) -> bool:
+    """Return false if the file records only completions, each of which stands for a call."""
+    return not entries or any(entry.type == "invoke" for entry in entries)
 
 
 def _leaves_out_nil_reads(reading: Reading) -> bool:
@@ -167,64 +137,67 @@ _EXTRA_CHARS_MAX: Final = 80
 
 
 class _Span(Struct, gc=False):
-    """A call of the file; ``position`` is that of its invocation among the entries."""
+    """A call of the file, with the nanoseconds at which it began and ended."""
 
-    began: int
-    position: int
-    ended: int
     invocation: HistoryEntry
-    completion: HistoryEntry | None
+    began: Any
+    completion: HistoryEntry | None = None
+    ended: Any = FOREVER
 
 
 def _pair_entries(
-    entries: Sequence[HistoryEntry], times: Sequence[int], left_out: Counter[str]
+    entries: Sequence[HistoryEntry], times: Sequence[int], codec: Codec, left_out: Counter[str]
 ) -> list[_Span]:
-    """Pair completions with invocations."""
-    pending: dict[int, int] = {}
+    """Pair completions with invocations; the entries are in order of time, and so is the result."""
+    pending: dict[int, _Span] = {}
     spans: list[_Span] = []
-    for position, entry in enumerate(entries):
-        process = entry.process
+    for entry, time in zip(entries, times, strict=True):
+        span = pending.pop(entry.process, None)
         if entry.type == "invoke":
-            if process in pending:
-                raise CodecError(
-                    f"process {process} calls again before its last call has ended",
-                    entry,
-                    "process",
-                )
-            pending[process] = position
-        elif process not in pending:
-            left_out[ORPHAN_COMPLETIONS] += 1
+            if span is not None:
+                problem = f"process {entry.process} calls again before its last call has ended"
+                raise CodecError(f"{problem}; is the line of an answer missing?", entry, "process")
+            span = pending[entry.process] = _Span(entry, time)
+            spans.append(span)
+        elif span is None:
+            _refuse_orphan(entry, codec)
+            left_out[NOT_CALLS] += 1
+        elif span.invocation.f != entry.f and entry.f:
+            problem = f"is {entry.f!r}, but the call that it completes is {span.invocation.f!r}"
+            raise CodecError(problem, entry, "f")
         else:
-            start = pending.pop(process)
-            invocation = entries[start]
-            if invocation.f != entry.f and entry.f:
-                raise CodecError(
-                    f"is {entry.f!r}, but the call that it completes is {invocation.f!r}",
-                    entry,
-                    "f",
-                )
-            spans.append(_Span(times[start], start, times[position], invocation, entry))
-    spans += [
-        _Span(times[position], position, FOREVER, entries[position], None)
-        for position in pending.values()
-    ]
+            span.completion = entry
+            span.ended = time
     return spans
 
 
-def _lone_completions(entries: Sequence[HistoryEntry], times: Times) -> list[_Span]:
-    """Return one call for each completion, for a file that records no invocations.
+def _refuse_orphan(completion: HistoryEntry, codec: Codec) -> None:
+    """Raise ``CodecError`` for a completion without an invocation, unless it is a mere remark.
 
-    Each call is taken to begin when the previous one of its process ended.  If the file has no
-    times, all calls happen at the same instant, so that only the order within each process is
-    known.
+    To skip the answer of a read could hide that it was stale. To skip a write, even one that timed
+    out, would make a read of its value look impossible.
     """
+    if completion.type == "info":
+        try:
+            list(codec.read(completion, None))
+        except CodecError:
+            return  # It names no call of this test, as in {:type :info, :f :log}.
+    raise CodecError(
+        "this answer has no call: its process has none in progress. Add the missing line with the"
+        " type invoke; if the lines are only out of order, give each of them a time",
+        completion,
+        "type",
+    )
+
+
+def _lone_completions(entries: Sequence[HistoryEntry], times: Sequence[int]) -> list[_Span]:
+    """Return one call for each completion; it begins when the previous one of its process ended."""
     last_completed: dict[int, int] = {}
     spans: list[_Span] = []
-    for position, entry in enumerate(entries):
-        ended = times.nanos[position] if times.measured else 0
-        spans.append(_Span(last_completed.get(entry.process, 0), position, ended, entry, entry))
+    for entry, ended in zip(entries, times, strict=True):
+        spans.append(_Span(entry, last_completed.get(entry.process, 0), entry, ended))
         last_completed[entry.process] = ended
-    return spans
+    return sorted(spans, key=attrgetter("began"))
 
 
 def _initial_state(setup: Sequence[Txn]) -> InitialState:
@@ -238,7 +211,7 @@ def _reread_nil_reads(
 ) -> Iterator[Sequence[Decoded]]:
     """Yield the decoded ``calls``; ``codec`` decodes only the reads of nil among them again."""
     for span, parts in zip(spans, calls, strict=True):
-        is_nil_read = NIL_READ in parts or NO_KEY_READ in parts
+        is_nil_read = parts and type(parts[0]) is LeftOut and parts[0] in (NIL_READ, NO_KEY_READ)
         yield tuple(codec.read(span.invocation, span.completion)) if is_nil_read else parts
 
 
@@ -253,58 +226,60 @@ class _Built(NamedTuple):
 def _build_operations(
     spans: Sequence[_Span],
     calls: Iterable[Sequence[Decoded]],
-    next_process: int,
+    last_spans: Mapping[int, _Span],
     *,
     known_fields: Container[str],
 ) -> _Built:
     """Make the operations for the calls in ``spans``, which ``calls`` has in decoded form.
 
-    ``known_fields`` are those that the codec reads, and ``next_process`` is the first unused one.
+    ``last_spans`` has the last call of each process, and ``known_fields`` are the fields that the
+    codec reads.
     """
     ops: list[Op] = []
     left_out = Counter[str]()
     setup: list[Txn] = []
-    last_calls = {span.invocation.process: span.position for span in spans}
+    next_process = max(last_spans, default=0) + 1
+    # This loop runs for every call of a file. ``ProcessId`` and ``Nanos`` would each cost a call.
+    process: Any
     for span, parts in zip(spans, calls, strict=True):
-        invocation, completion = span.invocation, span.completion
+        invocation = span.invocation
+        completion = span.completion or invocation
         extra = ""
-        if invocation.extra or (completion is not None and completion.extra):
-            extra = _describe_extra(invocation, completion or invocation, known_fields)
-        node, final = invocation.node, invocation.final
-        if completion is not None:
-            node = completion.node or node
-            final = final or completion.final
+        if invocation.extra or completion.extra:
+            extra = _describe_extra(invocation, completion, known_fields)
 
-        for part, decoded in enumerate(parts):
-            if isinstance(decoded, LeftOut):
+        is_first_part = True
+        for decoded in parts:
+            if type(decoded) is DecodedOp:
+                process, left_by, ended = invocation.process, None, span.ended
+                # A process makes one call at a time. So a new process is needed for each further
+                # part of a call, and for a call that may still run when its process calls again.
+                needs_process = not is_first_part
+                if type(decoded.outcome) is Indeterminate:
+                    ended = FOREVER
+                    if needs_process or span is not last_spans[process]:
+                        needs_process, left_by = True, process
+                if needs_process:
+                    process = next_process
+                    next_process += 1
+                op = Op(
+                    index=len(ops),
+                    process=process,
+                    call=decoded.call,
+                    outcome=decoded.outcome,
+                    invoked=span.began,
+                    completed=ended,
+                    node=completion.node or invocation.node,
+                    final=completion.final or invocation.final,
+                    left_by=left_by,
+                    extra=extra,
+                )
+                ops.append(op)
+            elif isinstance(decoded, LeftOut):
                 left_out[decoded.reason] += 1
-                continue
-            if isinstance(decoded, InitialValues):
+            elif isinstance(decoded, InitialValues):
                 setup.append(decoded.txn)
-                continue
-
-            call, outcome = decoded
-            process, left_by = invocation.process, None
-            is_open = isinstance(outcome, Indeterminate)
-            # A process makes one call at a time. So a new process is needed for each further part
-            # of a call, and for a call that may still be running when its process calls again.
-            if part > 0 or (is_open and span.position != last_calls[process]):
-                left_by = ProcessId(process) if is_open else None
-                process = next_process
-                next_process += 1
-            op = Op(
-                index=len(ops),
-                process=ProcessId(process),
-                call=call,
-                outcome=outcome,
-                invoked=Nanos(span.began),
-                completed=FOREVER if is_open else Nanos(span.ended),
-                node=node,
-                final=final,
-                left_by=left_by,
-                extra=extra,
-            )
-            ops.append(op)
+            is_first_part = False
     return _Built(ops, left_out, setup)
 
 

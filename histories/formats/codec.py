@@ -11,11 +11,13 @@ from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
 from typing import NamedTuple, Protocol, TypeAlias, runtime_checkable
 
+from msgspec import Struct
+
 from hearsay.histories.calls.call import Call, Outcome, StockCall, Txn, functions_of
 from hearsay.histories.formats.entry import HistoryEntry
 
 
-class DecodedOp(NamedTuple):
+class DecodedOp(Struct, frozen=True, gc=False):
     """A call and its outcome."""
 
     call: Call

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Iterable, Mapping
+from collections.abc import Iterable, Mapping, Sequence
 from typing import Any, Final, TypeAlias
 
 from msgspec import Struct
@@ -27,7 +27,7 @@ class EdnSet(list["Data"]):
 PROCESS_MAX: Final = 2**62
 
 
-class HistoryEntry(Struct, frozen=True, kw_only=True, gc=False):
+class HistoryEntry(Struct, gc=False):
     """One record of another tool's history file: an invocation or a completion.
 
     Attributes:
@@ -36,18 +36,20 @@ class HistoryEntry(Struct, frozen=True, kw_only=True, gc=False):
         type: "invoke", "ok", "fail" or "info".
         f: The name of the function, "" if the file gives none.
         value: The argument or the answer.
+        time: The time as the file gives it: a number in some unit, or a date.  See ``times_of``.
+        index: The position in the history that the entry claims, as Jepsen's entries do.
         key: The key of the object, if the entry has a separate field for it.
         error: The reason why the call did not end "ok", in words; "" if the file does not say.
-        time: The time as the file gives it: a number in some unit, or a date.  See ``times_of``.
         node: The node that the call went to; "" if the file does not say.
         final: True if this is marked as a final read, made after all faults were healed.
         is_return_value: True if ``value`` is what the call returned, as in Porcupine's files. In
             Jepsen's, a completion repeats the value of its invocation, and may fill it in or
             correct it.
         unknown_fields: The names of the record's fields that mean nothing to us.
-        record: The whole map, if it has ``unknown_fields``: a user's call may have these.
+        record: The whole map, if it has other names than Jepsen's: a user's call may have these.
         extra: The fields to show beside the operation, by name: the unknown ones, and those that
             exist only to be shown, such as Porcupine's ``Metadata``.
+        missing: If there is an ``extra``, the roles that the record lacks (see ``fields``).
     """
 
     number: int
@@ -55,15 +57,82 @@ class HistoryEntry(Struct, frozen=True, kw_only=True, gc=False):
     type: str
     f: str
     value: Data = None
+    time: Data = None
+    index: Data = None
     key: Data = None
     error: str = ""
-    time: Data = None
     node: str = ""
     final: bool = False
     is_return_value: bool = False
     unknown_fields: tuple[str, ...] = ()
     record: Any = None
     extra: Mapping[str, Data] | None = None
+    missing: frozenset[str] = frozenset()
+
+
+class MalformedRecord(Exception):
+    """A record of a history is not valid.  ``field`` is the bad field's name or role, or ""."""
+
+    def __init__(self, problem: str, number: int, field: str = "") -> None:
+        super().__init__(problem)
+        self.problem = problem
+        self.number = number
+        self.field = field
+
+
+class ClientNumbers:
+    """Gives a temporary, negative number to each client without one; see ``assign_process_ids``."""
+
+    def __init__(self) -> None:
+        self.named: dict[str | tuple[int], int] = {}
+
+    def of_name(self, name: Data, number: int) -> int:
+        """Return the number of the client in the record ``number``.  Raises MalformedRecord."""
+        match name:
+            case bool() | list() | dict():
+                raise MalformedRecord("is neither a whole number nor a name", number, "process")
+            case float() if name.is_integer():  # A data frame turns a column into floats.
+                return self.of_name(int(name), number)
+            case float():
+                raise MalformedRecord("is neither a whole number nor a name", number, "process")
+            case int() if 0 <= name <= PROCESS_MAX:
+                return name
+            case str() if _DIGITS.fullmatch(name) and int(name) <= PROCESS_MAX:
+                return int(name)
+            case _:
+                return self.named.setdefault(str(name), -1 - len(self.named))
+
+    def of_lone_call(self, number: int) -> int:
+        """Return the number of a client that makes only the call in the record ``number``."""
+        return self.named.setdefault((number,), -1 - len(self.named))
+
+
+_DIGITS: Final = re.compile(r"[0-9]{1,19}")
+
+
+def assign_process_ids(entries: Sequence[HistoryEntry]) -> None:
+    """Replace the temporary, negative numbers of clients by unused ones."""
+    # The temporary numbers -1, -2 ... become ``first_free``, ``first_free`` + 1 ...
+    first_free = max(-1, max((entry.process for entry in entries), default=0)) + 1
+    for entry in entries:
+        if entry.process < 0:
+            entry.process = first_free - 1 - entry.process
+
+
+def function_named(name: Data, renames: Mapping[str, str], number: int) -> str:
+    """Return the function of the record ``number``, after ``renames``; "" if it names none.
+
+    Raises:
+        MalformedRecord: ``name`` is no name.
+    """
+    if name is None:
+        return ""
+    if not isinstance(name, str):
+        raise MalformedRecord("must be the name of a call, such as read", number, "f")
+    # "READ" and "Read" are "read", but "ListNames" may be shown as it is.
+    word = name.removeprefix(":")
+    plain = word.lower() if word.isupper() or word.istitle() else word
+    return renames.get(name, "") or renames.get(plain, plain)
 
 
 def freeze_data(data: Any) -> Any:

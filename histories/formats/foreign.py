@@ -7,186 +7,163 @@ is a run of Hearsay that was written as Jepsen's EDN; it holds the run's whole j
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from itertools import chain
 from typing import Final
 
-from msgspec import Struct, field
+from msgspec import Struct
+from msgspec.structs import replace
 
 from hearsay.base.saved_text import Location
-from hearsay.histories.cluster.event import Event
-from hearsay.histories.formats.assembly import Assembled, assemble
+from hearsay.histories.errors import MalformedHistory
 from hearsay.histories.formats.codec import Codec, CodecError
-from hearsay.histories.formats.entry import HistoryEntry
-from hearsay.histories.formats.syntax.edn import parse_values
+from hearsay.histories.formats.entry import Data, HistoryEntry, MalformedRecord
+from hearsay.histories.formats.fields import own_name
+from hearsay.histories.formats.parsed import ParsedHistory
+from hearsay.histories.formats.rivals import assemble_with_rivals
 from hearsay.histories.formats.syntax.record_file import RecordFile
 from hearsay.histories.formats.syntax.text_file import Progress, TextFile
-from hearsay.histories.formats.tools import dbcop, plume, porcupine
+from hearsay.histories.formats.tools import (
+    dbcop,
+    jepsen,
+    operations,
+    plume,
+    porcupine,
+    porcupine_page,
+)
 from hearsay.histories.formats.tools.edn_export import parse_events
-from hearsay.histories.formats.tools.jepsen import JepsenReader, MalformedRecord, assign_process_ids
 from hearsay.histories.formats.tools.jepsen_log import LogFile
-from hearsay.histories.history import History
+from hearsay.histories.formats.transcript import Transcript
 from hearsay.histories.journal.pairing import pair_events
 
 LOG_FORMATS: Final = ("jepsen-text", "jepsen-log", "porcupine-log")
-_UNORDERED_FORMATS: Final = ("porcupine-json", "porcupine-page", "etcd-report")
-"""Formats with one record per whole call; only timestamps, not file order, show what came first."""
 
 
-class _Parsed(Struct):
-    """The entries of a file, what was left out of them, and sentences about how they were read."""
-
-    entries: list[HistoryEntry] = field(default_factory=list)
-    nemesis: Sequence[HistoryEntry] = ()
-    left_out: Counter[str] = field(default_factory=Counter)
-    notes: list[str] = field(default_factory=list)
-
-
-def read_foreign(
-    sources: Sequence[TextFile],
-    format_: str,
-    codec: Codec,
-    *,
-    renames: Mapping[str, str],
-    time_unit: str | None,
-    progress: Progress,
-) -> Assembled:
-    """Read a history in any format of ``read.FORMATS`` that is not our own.
-
-    ``sources`` is one file, or the files of all clients in a report of etcd.
+def transcript_of_records(
+    format_: str, records: Iterable[tuple[int, Data]], renames: Mapping[str, str]
+) -> Transcript:
+    """Convert the records of a file or of a program, each with its index.
 
     Raises:
-        UnreadableHistory, MalformedHistory: See ``read.read_history``.
-    """
-    with _locate_errors(sources, format_):
-        parsed = _parse(sources, format_, renames, progress)
-        assembled = assemble(
-            parsed.entries,
-            codec,
-            nemesis=parsed.nemesis,
-            unparsed=parsed.left_out,
-            nil_is_absent=format_.startswith("porcupine"),
-            in_order=format_ not in _UNORDERED_FORMATS,
-            time_unit=time_unit or ("ns" if format_ == "etcd-report" else None),
-        )
-    return assembled._replace(notes=(*parsed.notes, *assembled.notes))
-
-
-def read_export(
-    source: TextFile, codec: Codec, renames: Mapping[str, str], progress: Progress
-) -> tuple[History, tuple[Event, ...], tuple[tuple[str, int], ...]]:
-    """Read the export of a run; return its history, its journal, and what was left out.
-
-    Raises:
-        UnreadableHistory, MalformedHistory: See ``read.read_history``.
+        MalformedRecord: A record does not have this format.
     """
     left_out = Counter[str]()
-    with _locate_errors([source], "jepsen-edn"):
-        events = parse_events(
-            RecordFile(source).records(progress), codec, JepsenReader(renames), left_out
-        )
-    history = pair_events(events.values(), file=str(source.path), lines=(at + 1 for at in events))
-    return history, tuple(events.values()), tuple(left_out.items())
-
-
-@contextmanager
-def _locate_errors(sources: Sequence[TextFile], format_: str) -> Iterator[None]:
-    """Turn an error about a record into a ``MalformedHistory`` with its line and column."""
-    try:
-        yield
-    except MalformedRecord as malformed:
-        source, location = _locate(sources, format_, malformed.number, malformed.field)
-        raise source.error_at(malformed.problem, location, malformed.field or None) from malformed
-    except CodecError as error:
-        source, location = _locate(sources, format_, error.entry.number, error.field)
-        raise source.error_at(error.problem, location, error.field) from error
-    except RecursionError as error:
-        raise RecordFile(sources[0]).nesting_error() from error
-
-
-def _parse(
-    sources: Sequence[TextFile], format_: str, renames: Mapping[str, str], progress: Progress
-) -> _Parsed:
-    """Parse the files of a history.  A malformed record raises ``MalformedRecord``."""
-    source = sources[0]
-    parsed = _Parsed()
     match format_:
+        case "operations":
+            return operations.transcript_of(records, renames)
         case "porcupine-json":
-            maps = RecordFile(source).records(progress)
-            parsed.entries = porcupine.entries_of(porcupine.operations_of(maps, renames))
+            return porcupine.transcript_of(porcupine.operations_of(records, renames))
         case "porcupine-events":
-            parsed.entries = porcupine.entries_of_events(
-                RecordFile(source).records(progress), renames
-            )
-        case "porcupine-page":
-            parsed.entries = porcupine.entries_of(_porcupine_page_ops(source, renames, progress))
+            return porcupine.transcript_of_events(records, renames)
+        case "dbcop-json":
+            entries = dbcop.entries_of(records, left_out)
+            return Transcript(entries, left_out=left_out, is_timeless=True)
         case "etcd-report":
             from hearsay.histories.formats.tools import etcd  # noqa: PLC0415  Few files need its types.
 
-            records = chain.from_iterable(RecordFile(file).records(progress) for file in sources)
-            parsed.entries = etcd.entries_of((record for _, record in records), parsed.left_out)
-            parsed.notes += etcd.notes_on([file.path for file in sources])
-        case "dbcop-json":
-            parsed.entries = dbcop.entries_of(RecordFile(source).records(progress), parsed.left_out)
-        case "isolation-text":
-            parsed.entries = plume.entries_of(source.lines(progress))
+            entries = etcd.entries_of((record for _, record in records), left_out)
+            return Transcript(
+                entries, left_out=left_out, in_order=False, is_porcupine=True, time_unit="ns"
+            )
         case _:
-            file = _log_file(source, format_) if format_ in LOG_FORMATS else RecordFile(source)
-            jepsen = JepsenReader(renames)
-            parsed.entries = assign_process_ids(list(jepsen.entries(file.records(progress))))
-            parsed.nemesis, parsed.notes = jepsen.nemesis, sorted(jepsen.notes)
-            if isinstance(file, LogFile):
-                parsed.left_out += file.left_out
+            return jepsen.transcript_of(records, renames)
 
-    if format_.startswith("porcupine") and any(
-        entry.error == porcupine.NEVER_RETURNED for entry in parsed.entries
-    ):
-        parsed.notes.append(
-            "Calls that never return have an unknown outcome, whatever their Output."
+
+class ForeignFile(Struct, frozen=True):
+    """A history in any format of ``read.FORMATS`` that is not our own.
+
+    Its methods raise the errors of ``read.read_history``.
+
+    Attributes:
+        sources: One file, or the files of all clients in a report of etcd.
+        is_json: False if the records, if it has any, are EDN.
+    """
+
+    sources: Sequence[TextFile]
+    format: str
+    is_json: bool
+    renames: Mapping[str, str]
+    progress: Progress
+
+    def read(self, codec: Codec, time_unit: str | None) -> ParsedHistory:
+        with self._locate_errors():
+            transcript = self._transcript()
+            if time_unit is not None:
+                transcript = replace(transcript, time_unit=time_unit)
+            return assemble_with_rivals(transcript, codec)
+
+    def read_export(self, codec: Codec) -> ParsedHistory:
+        """Read the export of a run, with its journal."""
+        left_out = Counter[str]()
+        with self._locate_errors():
+            events = parse_events(self._records(), codec, self.renames, left_out)
+        file = str(self.sources[0].path)
+        history = pair_events(events.values(), file=file, lines=(at + 1 for at in events))
+        return ParsedHistory(history, left_out=tuple(left_out.items()), events=(*events.values(),))
+
+    def _records(self) -> Iterator[tuple[int, Data]]:
+        files = (RecordFile(source, self.is_json) for source in self.sources)
+        return enumerate(chain.from_iterable(file.values(self.progress) for file in files))
+
+    def _transcript(self) -> Transcript:
+        lines = self.sources[0].lines(self.progress)
+        if self.format == "porcupine-page":
+            return porcupine.transcript_of(porcupine_page.operations_of(lines, self.renames))
+        if self.format == "isolation-text":
+            return Transcript(plume.entries_of(lines), is_timeless=True)
+        if self.format in LOG_FORMATS:
+            log = self._log_file()
+            transcript = jepsen.transcript_of(log.records(self.progress), self.renames)
+            is_porcupines = self.format == "porcupine-log"
+            return replace(transcript, left_out=log.left_out, nil_is_absent=is_porcupines)
+
+        transcript = transcript_of_records(self.format, self._records(), self.renames)
+        if self.format == "etcd-report":
+            from hearsay.histories.formats.tools import etcd  # noqa: PLC0415  Few files need its types.
+
+            notes = etcd.notes_on([source.path for source in self.sources])
+            return replace(transcript, notes=tuple(notes))
+        return transcript
+
+    def _log_file(self) -> LogFile:
+        return LogFile(
+            self.sources[0],
+            has_prefix=self.format != "jepsen-text",
+            has_other_lines=self.format == "jepsen-log",
         )
-    return parsed
 
+    @contextmanager
+    def _locate_errors(self) -> Iterator[None]:
+        """Turn an error about a record into a ``MalformedHistory`` with its line and column."""
+        try:
+            yield
+        except MalformedRecord as error:
+            raise self._error_at(error.problem, error.number, error.field) from error
+        except CodecError as error:
+            raise self._error_at(
+                error.problem, error.entry.number, error.field, error.entry
+            ) from error
 
-def _log_file(source: TextFile, format_: str) -> LogFile:
-    return LogFile(
-        source, has_prefix=format_ != "jepsen-text", has_other_lines=format_ == "jepsen-log"
-    )
+    def _error_at(
+        self, problem: str, number: int, field: str, entry: HistoryEntry | None = None
+    ) -> MalformedHistory:
+        """Return the error for a field, given by its role, of the record ``number``."""
+        if self.format in LOG_FORMATS:
+            location = self._log_file().locate(number, field)
+            return self.sources[0].error_at(problem, location, field or None)
+        # In these formats, the number of a record is the index of its line.
+        if self.format in {"porcupine-page", "isolation-text"}:
+            return self.sources[0].error_at(problem, Location(number + 1, 1), field or None)
 
-
-def _porcupine_page_ops(
-    source: TextFile, renames: Mapping[str, str], progress: Progress
-) -> Iterator[porcupine.Operation]:
-    """Yield the operations in an HTML visualization written by Porcupine."""
-    for number, line in enumerate(source.lines(progress)):
-        if found := porcupine.PAGE_DATA.fullmatch(line):
-            try:
-                (page,) = parse_values(found["data"])
-            except ValueError as error:
-                raise MalformedRecord(
-                    "the data in Porcupine's HTML page is not JSON", number
-                ) from error
-            yield from porcupine.operations_from_page(page, number, renames)
-            return
-    raise MalformedRecord("the page lacks the data that Porcupine writes, 'const data = ...'", 0)
-
-
-def _locate(
-    sources: Sequence[TextFile], format_: str, number: int, name: str
-) -> tuple[TextFile, Location]:
-    """Return the file, line and column of a field of the entry with the index ``number``."""
-    # Only a report of etcd has several files. Their entries are numbered as one sequence.
-    for source in sources[:-1]:
-        count = sum(1 for _ in RecordFile(source).records())
-        if number < count:
-            break
-        number -= count
-    else:
-        source = sources[-1]
-
-    if format_ in LOG_FORMATS:
-        return source, _log_file(source, format_).locate(number, name)
-    # In these formats, the number of an entry is the index of its line.
-    if format_ in {"porcupine-page", "isolation-text"}:
-        return source, Location(number + 1, 1)
-    return source, RecordFile(source).locate(number, name)
+        # Only a report of etcd has several files. Their records are numbered as one sequence.
+        for source in self.sources[:-1]:
+            count = sum(1 for _ in RecordFile(source, self.is_json).values())
+            if number < count:
+                break
+            number -= count
+        else:
+            source = self.sources[-1]
+        start, fields = RecordFile(source, self.is_json).locate(number)
+        name = own_name(field, fields, entry)
+        return source.error_at(problem, fields.get(name, start), name or None)

@@ -1,56 +1,40 @@
-"""Read a history that a Python program holds: ``Op`` objects, or dicts of one of two shapes.
+"""Read a history that a Python program holds: ``Op`` objects, or dicts.
 
-The dicts are Jepsen's entries, two for an operation, or there is one for each operation::
-
-    {"process": 0, "type": "invoke", "f": "write", "value": 1}
-    {"process": 0, "f": "write", "key": "x", "value": 1, "start": 0.1, "end": 0.2}
-
-The second kind is turned into the first, and both are then read as a file is.
+The dicts become records such as a file has, and are then read as that file would be.
 """
 
 from __future__ import annotations
 
-import math
 from collections.abc import Iterable, Mapping, Sequence
+from dataclasses import replace
 from datetime import datetime
+from math import isfinite
 from numbers import Real
-from typing import Any, Final, NamedTuple, Self
+from typing import Any, Final, Self
 
-from msgspec import Struct
-from msgspec.structs import replace
+from msgspec import Struct, structs
 
 from hearsay.base.units import Nanos
 from hearsay.histories.calls.call import Call, Ok, Txn, function_of, is_valid_answer_count
 from hearsay.histories.calls.values import freeze, freeze_call
 from hearsay.histories.errors import MalformedHistory, UnsupportedValue
-from hearsay.histories.formats.assembly import Assembled, assemble
 from hearsay.histories.formats.codec import Codec, CodecError, DecodedOp, Vocabulary
-from hearsay.histories.formats.codecs.base import READS, outcome_without_answer
-from hearsay.histories.formats.entry import (
-    RESULT_FIELD,
-    EdnSet,
-    HistoryEntry,
-    freeze_data,
-    is_err_maybe,
-)
-from hearsay.histories.formats.read import ParsedHistory
-from hearsay.histories.formats.tools.jepsen import JepsenReader, MalformedRecord, assign_process_ids
+from hearsay.histories.formats.codecs.base import outcome_without_answer
+from hearsay.histories.formats.detection import format_of_record
+from hearsay.histories.formats.entry import EdnSet, HistoryEntry, MalformedRecord, freeze_data
+from hearsay.histories.formats.fields import FIELD_NAMES, own_name, plain_name
+from hearsay.histories.formats.foreign import transcript_of_records
+from hearsay.histories.formats.parsed import ParsedHistory
+from hearsay.histories.formats.rivals import assemble_with_rivals
 from hearsay.histories.history import History
 from hearsay.histories.op import FOREVER, Op, replace_fields
-from hearsay.histories.time_units import guess_unit, time_origin
+from hearsay.histories.time_units import time_origin
 
-_TYPES: Final = {
-    "ok": "ok",
-    **dict.fromkeys(("fail", "failed"), "fail"),
-    **dict.fromkeys(("unknown", "info", "indeterminate", "timeout"), "info"),
-}
-"""Jepsen's type of completion for each word that an ``outcome`` may be."""
-
-_OUTCOME_FIELDS: Final = ("outcome", "type", "status")
-_RESULT_FIELDS: Final = ("result", "output", "answer")
-_OPERATION_FIELDS: Final = frozenset(
-    {"start", "end", "error", "call", *_OUTCOME_FIELDS, *_RESULT_FIELDS}
-)
+_CALL_FIELD: Final = "call"
+"""This field may hold the call as an object, in place of ``f`` and its arguments."""
+_TIME_NAMES: Final = frozenset({*FIELD_NAMES["time"], *FIELD_NAMES["start"], *FIELD_NAMES["end"]})
+_EMPTY_CELL_NAMES: Final = frozenset({*FIELD_NAMES["end"], *FIELD_NAMES["error"]})
+"""A data frame has NaN in an empty cell, and these are the columns that usually have some."""
 
 
 def read_items(
@@ -71,19 +55,19 @@ def read_items(
     if len(ops) == len(items):
         return ParsedHistory(_rebase_times(History.of(ops)), "Op objects")
 
+    calls: dict[int, Call] = {}
     try:
-        if are_jepsen_entries(items):
-            assembled = _assemble_entries(items, codec, JepsenReader(rename), time_unit)
-        else:
-            assembled = _assemble_operations(items, codec, JepsenReader(rename), time_unit)
+        records = [_record(item, number, calls) for number, item in enumerate(items)]
+        transcript = transcript_of_records(format_of_record(records[0]), enumerate(records), rename)
+        if time_unit is not None:
+            transcript = structs.replace(transcript, time_unit=time_unit)
+        parsed = assemble_with_rivals(transcript, _CallObjectCodec(calls) if calls else codec)
     except MalformedRecord as error:
-        raise _item_error(error.number, error.field, error.problem) from error
+        raise _item_error(items, error.number, error.field, error.problem) from error
     except CodecError as error:
-        field = error.field
-        if field == "time" and not are_jepsen_entries(items):
-            field = "start" if error.entry.type == "invoke" else "end"
-        raise _item_error(error.entry.number, field, error.problem) from error
-    return ParsedHistory(format="dicts", **assembled._asdict())
+        entry = error.entry
+        raise _item_error(items, entry.number, error.field, error.problem, entry) from error
+    return replace(parsed, format="dicts")
 
 
 def _rebase_times(history: History) -> History:
@@ -103,64 +87,49 @@ def _rebase_times(history: History) -> History:
 
 
 def are_jepsen_entries(items: History | Sequence[object]) -> bool:
-    """Return whether the items are Jepsen's entries, which have a type and no start."""
+    """Return whether the items are Jepsen's entries, two for each operation."""
     if isinstance(items, History) or not items or not isinstance(items[0], Mapping):
         return False
-    return "type" in items[0] and not any(isinstance(i, Mapping) and "start" in i for i in items)
+    return format_of_record(dict(items[0])) == "jepsen"
 
 
-def _item_error(number: int, field: str, problem: str) -> MalformedHistory:
-    return MalformedHistory(problem, file=f"item {number}", field=field or None)
+def _item_error(
+    items: Sequence[object],
+    number: int,
+    field: str,
+    problem: str,
+    entry: HistoryEntry | None = None,
+) -> MalformedHistory:
+    item = items[number]
+    name = own_name(field, item if isinstance(item, Mapping) else (), entry)
+    return MalformedHistory(problem, file=f"item {number}", field=name or None)
 
 
-def _assemble_entries(
-    items: Sequence[object], codec: Codec, jepsen: JepsenReader, unit: str | None
-) -> Assembled:
-    maps = ((number, _fields(item, number)) for number, item in enumerate(items))
-    entries = assign_process_ids(list(jepsen.entries(maps)))
-    assembled = assemble(entries, codec, nemesis=jepsen.nemesis, time_unit=unit)
-    return assembled._replace(notes=(*sorted(jepsen.notes), *assembled.notes))
-
-
-def _assemble_operations(
-    items: Sequence[object], codec: Codec, jepsen: JepsenReader, unit: str | None
-) -> Assembled:
-    operations = [_fields(item, number) for number, item in enumerate(items)]
-    pairs = [_entry_pair(fields, number, jepsen) for number, fields in enumerate(operations)]
-    pairs.sort(key=lambda pair: (pair.invocation.time, pair.completion.time))
-    entries = assign_process_ids([entry for pair in pairs for entry in pair])
-
-    times: list[Any] = [entry.time for entry in entries]
-    unit = unit or guess_unit(times)
-    if not unit and float in map(type, times):
-        unit = "s"  # Python's clocks return seconds as floats.
-    if any("call" in fields for fields in operations):
-        codec = _CallObjectCodec(operations)
-    return assemble(entries, codec, nil_is_absent=True, in_order=False, time_unit=unit)
-
-
-def _fields(item: object, number: int) -> dict[Any, Any]:
-    """Return a dict with values such as a file's parser gives."""
+def _record(item: object, number: int, calls: dict[int, Call]) -> dict[Any, Any]:
+    """Return a dict with values such as a file's parser gives; a call object goes to ``calls``."""
     if not isinstance(item, Mapping):
         raise MalformedRecord(
             f"{item!r:.60} is not a dict; give only dicts, or only Op objects", number
         )
-    fields: dict[Any, Any] = {}
+    record: dict[Any, Any] = {}
     for name, value in item.items():
+        plain = plain_name(name)
         try:
-            if name == "call":
-                fields[name] = freeze_call(value)
-            elif name == "error" and isinstance(value, BaseException):
-                fields[name] = repr(value)
-            elif name in {"start", "end", "time"} and isinstance(value, datetime):
-                fields[name] = value.timestamp()
-            elif name == "end" and isinstance(value, Real) and not math.isfinite(value):
-                fields[name] = None  # A data frame has NaN in an empty cell.
+            if name == _CALL_FIELD and not isinstance(value, Real | datetime):
+                calls[number] = freeze_call(value)
+            elif isinstance(value, BaseException):
+                record[name] = repr(value)
+            elif plain in _TIME_NAMES and isinstance(value, datetime):
+                record[name] = value.timestamp()
+            elif plain in _EMPTY_CELL_NAMES and isinstance(value, Real) and not isfinite(value):
+                record[name] = None
             else:
-                fields[name] = _to_data(freeze(value))
+                record[name] = _to_data(freeze(value))
         except UnsupportedValue as error:
             raise MalformedRecord(str(error), number, str(name)) from error
-    return fields
+    if number in calls:
+        record["f"] = function_of(calls[number])
+    return record
 
 
 def _to_data(value: Any) -> Any:
@@ -175,86 +144,10 @@ def _to_data(value: Any) -> Any:
             return value
 
 
-class _EntryPair(NamedTuple):
-    invocation: HistoryEntry
-    completion: HistoryEntry
-
-
-def _entry_pair(fields: Mapping[Any, Any], number: int, jepsen: JepsenReader) -> _EntryPair:
-    """Return the invocation and the completion of an operation."""
-    start, end = fields.get("start"), fields.get("end")
-    _check_times(start, end, number)
-    invocation = _invocation(fields, number, jepsen)
-
-    kind = _completion_type(fields, number)
-    error = str(fields.get("error") or "")
-    # A client that gave up may have called again before ``end``. Ending the entry at ``start``
-    # keeps its calls apart, and the operation stays open anyway.
-    gave_up = kind == "info" and not is_err_maybe(error)
-    ended = start if end is None or gave_up else end
-    completion = replace(
-        invocation, type=kind, time=ended, error=error, unknown_fields=(), record=None
-    )
-
-    result_field = next((name for name in _RESULT_FIELDS if name in fields), None)
-    if result_field is not None:
-        result = fields[result_field]
-        completion = replace(
-            completion, value=result, is_return_value=True, record={RESULT_FIELD: result}
-        )
-    elif invocation.f in READS:
-        invocation = replace(invocation, value=None)  # The value of a read is its answer.
-    return _EntryPair(invocation, completion)
-
-
-def _check_times(start: Any, end: Any, number: int) -> None:
-    if start is None:
-        raise MalformedRecord(
-            "is missing: each operation needs the time when it began", number, "start"
-        )
-    for name, time in (("start", start), ("end", start if end is None else end)):
-        if type(time) not in {int, float} or abs(time) == math.inf:
-            raise MalformedRecord(
-                f"{time!r:.60} is not a time in seconds or nanoseconds", number, name
-            )
-    if end is not None and end < start:
-        raise MalformedRecord(f"{end} is before the start, {start}", number, "end")
-
-
-def _invocation(fields: Mapping[Any, Any], number: int, jepsen: JepsenReader) -> HistoryEntry:
-    invocation = {name: value for name, value in fields.items() if name not in _OPERATION_FIELDS}
-    invocation |= {"type": "invoke", "time": fields["start"]}
-    if "call" in fields:
-        invocation["f"] = function_of(fields["call"])
-    if not invocation.get("f"):
-        raise MalformedRecord("is missing: it names the call, such as read", number, "f")
-    if fields.get("process", fields.get("client")) is None:
-        invocation["process"] = f"\0{number}"  # A client of its own, with a name that nobody uses.
-
-    entry = next(jepsen.entries([(number, invocation)]), None)
-    if entry is None:
-        raise MalformedRecord("the nemesis makes no operations; leave it out", number, "process")
-    return entry
-
-
-def _completion_type(fields: Mapping[Any, Any], number: int) -> str:
-    """Return Jepsen's type for the completion of an operation."""
-    name = next((name for name in _OUTCOME_FIELDS if fields.get(name) is not None), None)
-    has_end = fields.get("end") is not None
-    if name is None:
-        return "ok" if has_end and not fields.get("error") else "info"
-    kind = _TYPES.get(str(fields[name]).lower())
-    if kind is None:
-        raise MalformedRecord(f"{fields[name]!r:.60} is not one of ok, fail, unknown", number, name)
-    if kind == "ok" and not has_end:
-        raise MalformedRecord("is missing, although the outcome is ok", number, "end")
-    return kind
-
-
 class _CallObjectCodec(Struct, frozen=True):
     """The codec for dicts that hold their ``call`` as an object."""
 
-    operations: Sequence[Mapping[Any, Any]]
+    calls: Mapping[int, Call]
     vocabulary: Vocabulary = Vocabulary(frozenset())
 
     def adapt_to(self, entries: Sequence[HistoryEntry]) -> Self:
@@ -264,15 +157,14 @@ class _CallObjectCodec(Struct, frozen=True):
     def read(
         self, invocation: HistoryEntry, completion: HistoryEntry | None
     ) -> Iterable[DecodedOp]:
-        fields = self.operations[invocation.number]
-        call: Call | None = fields.get("call")
+        call = self.calls.get(invocation.number)
         if call is None:
             raise CodecError("is missing, although other operations have one", invocation, "call")
         if completion is None or completion.type != "ok":
             return (DecodedOp(call, outcome_without_answer(completion)),)
 
         answers: tuple[Any, ...] = ()
-        if completion.is_return_value or "value" in fields:
+        if completion.is_return_value or "value" in (invocation.record or ()):
             answers = _answers_of(call, freeze_data(completion.value))
         if not is_valid_answer_count(call, len(answers)):
             raise CodecError(f"does not fit {call!r:.60}", invocation, "result")

@@ -12,6 +12,7 @@ from __future__ import annotations
 
 from bisect import bisect_left
 from collections.abc import Iterator, Sequence
+from operator import attrgetter, itemgetter
 from typing import Final
 
 from msgspec import Struct
@@ -79,13 +80,14 @@ def faults_of(
             from the client entry next to it, so the result is empty if there are none.
         times: The times of the clients' entries.
     """
-    if not clients:
+    if not clients or not nemesis:
         return ()
 
     faults: list[_Fault] = []
     latest = Nanos(max(times.nanos))
     previous: HistoryEntry | None = None
-    for entry, now in zip(nemesis, _nemesis_times(nemesis, clients, times), strict=True):
+    actions = zip(nemesis, _nemesis_times(nemesis, clients, times), strict=True)
+    for entry, now in sorted(actions, key=itemgetter(1)) if times.order else actions:
         latest = max(latest, now)
         stoppable = (fault for fault in faults if fault.awaits_stop_after(previous))
         stopped = [fault for fault in stoppable if fault.is_ended_by(entry.f)]
@@ -117,11 +119,11 @@ def _nemesis_times(
     nemesis: Sequence[HistoryEntry], clients: Sequence[HistoryEntry], times: Times
 ) -> Iterator[Nanos]:
     """Yield when each entry of the nemesis happened, on the same time scale as the clients'."""
-    numbers = [entry.number for entry in clients]
     for entry in nemesis:
         # ``times`` covers only the clients. So take the next entry of a client, and go from its
         # time by the difference between the two timestamps in the file.
-        index = min(bisect_left(numbers, entry.number), len(clients) - 1)
+        following = bisect_left(clients, entry.number, key=attrgetter("number"))
+        index = min(following, len(clients) - 1)
         yield Nanos(max(times.nanos[index] + times.elapsed_ns(clients[index], entry), 0))
 
 

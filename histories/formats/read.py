@@ -2,10 +2,8 @@
 
 from __future__ import annotations
 
-import re
-from collections.abc import Mapping, Sequence
-from dataclasses import dataclass
-from functools import partial
+from collections.abc import Mapping
+from dataclasses import replace
 from itertools import islice
 from pathlib import Path
 from tempfile import TemporaryDirectory
@@ -17,24 +15,28 @@ import msgspec
 from hearsay.base.saved_text import FILE_START, Location
 from hearsay.base.stored_data import formats
 from hearsay.base.stored_data.format import UnknownVersion
-from hearsay.histories.cluster.event import Event, JournalHeader
+from hearsay.histories.cluster.event import JournalHeader
 from hearsay.histories.errors import MalformedHistory
-from hearsay.histories.formats.assembly import Reading, count_unknown_fields
+from hearsay.histories.formats import detection
+from hearsay.histories.formats.assembly import count_unknown_fields
 from hearsay.histories.formats.codec import Codec
-from hearsay.histories.formats.foreign import LOG_FORMATS, read_export, read_foreign
-from hearsay.histories.formats.syntax.edn import EdnSyntaxError, scan_spans
+from hearsay.histories.formats.entry import MalformedRecord
+from hearsay.histories.formats.foreign import LOG_FORMATS, ForeignFile
+from hearsay.histories.formats.parsed import ParsedHistory
+from hearsay.histories.formats.syntax.record_file import SCAN_CHARS_MAX, RecordFile, first_record
 from hearsay.histories.formats.syntax.text_file import Progress, TextFile, sources_of
+from hearsay.histories.formats.syntax.tokens import BadSyntax, scan_spans
 from hearsay.histories.formats.tools.edn_export import EXPORT_PREFIX, parse_header
-from hearsay.histories.formats.tools.jepsen import MalformedRecord
 from hearsay.histories.formats.tools.jepsen_log import has_logged_entries
 from hearsay.histories.history import History
 from hearsay.histories.journal.journal import read_journal
 from hearsay.histories.journal.pairing import history_of
-from hearsay.histories.text.notation_parser import parse_history
+from hearsay.histories.text.notation_parser import parse_lines
 
 FORMATS: Final = (
     "journal",
     "notation",
+    "operations",
     "jepsen-edn",
     "jepsen-json",
     "jepsen-text",
@@ -48,7 +50,13 @@ FORMATS: Final = (
     "isolation-text",
 )
 
-_UNITLESS_FORMATS: Final = ("jepsen-edn", "jepsen-json", "porcupine-json", "porcupine-page")
+_UNITLESS_FORMATS: Final = (
+    "operations",
+    "jepsen-edn",
+    "jepsen-json",
+    "porcupine-json",
+    "porcupine-page",
+)
 """The formats whose times are bare numbers, in a unit of the writer's choice."""
 
 _OTHER_FORMATS_HINT: Final = (
@@ -59,38 +67,6 @@ _OTHER_FORMATS_HINT: Final = (
 
 _SNIFF_BYTES: Final = 2**16
 """The format of a file is detected from this many bytes at its beginning."""
-_LOCATE_CHARS_MAX: Final = 2**20
-"""An error in a longer line than this reports no column number, because finding it is slow."""
-
-
-@dataclass(frozen=True, slots=True)
-class ParsedHistory:
-    """The history that a file holds, and how it was read.
-
-    Attributes:
-        history: The operations.
-        format: One of ``FORMATS``.
-        left_out: The reasons why entries or operations were left out, each with a count.
-        torn: Describes the unfinished last line of a journal, if there is one.
-        notes: Sentences about how the file was read, such as how its times were changed.
-        timed: True if the times are those of the file. Otherwise they only give an order.
-        time_unit: The unit of the file's times; ``None`` if nothing shows it.
-        events: A journal's events, such as faults.
-        alternatives: The other sensible ways to read the file, if it is ambiguous.
-        with_nil_reads: If reads of nil were left out, the ways to read the file in which they mean
-            that the key was absent.
-    """
-
-    history: History
-    format: str
-    left_out: tuple[tuple[str, int], ...] = ()
-    torn: str | None = None
-    notes: tuple[str, ...] = ()
-    timed: bool = True
-    time_unit: str | None = "ns"
-    events: Sequence[Event] = ()
-    alternatives: tuple[Reading, ...] = ()
-    with_nil_reads: tuple[Reading, ...] = ()
 
 
 def read_history(
@@ -121,9 +97,11 @@ def read_history(
     sources = sources_of(path)
     source = sources[0]
     head = source.head(_SNIFF_BYTES)
-    read = partial(
-        _read, sources, head, codec, rename=rename, time_unit=time_unit, progress=progress
-    )
+
+    def read(file_format: str) -> ParsedHistory:
+        file = ForeignFile(sources, file_format, detection.is_json(head), rename, progress)
+        return replace(_read(file, head, codec, time_unit), format=file_format)
+
     if len(sources) > 1:
         return read("etcd-report")  # No other format has several files.
     if format:
@@ -141,18 +119,9 @@ def read_history(
     return read("jepsen-log")
 
 
-def _read(
-    sources: Sequence[TextFile],
-    head: str,
-    codec: Codec,
-    file_format: str,
-    *,
-    rename: Mapping[str, str],
-    time_unit: str | None,
-    progress: Progress,
-) -> ParsedHistory:
-    """Read files of a known format; ``head`` is the beginning of the first one."""
-    source = sources[0]
+def _read(file: ForeignFile, head: str, codec: Codec, time_unit: str | None) -> ParsedHistory:
+    """Read a file of a known format, perhaps our own, that begins with ``head``."""
+    source, file_format, progress = file.sources[0], file.format, file.progress
     if time_unit is not None and file_format not in _UNITLESS_FORMATS:
         raise source.error_at(
             f"--time-unit does not apply to the format {file_format}: leave it out"
@@ -162,15 +131,10 @@ def _read(
 
     try:
         if file_format == "notation":
-            return ParsedHistory(
-                _parse_notation("".join(source.blocks(progress)), str(source.path)), file_format
-            )
+            return ParsedHistory(_parse_notation(source, progress))
         if file_format == "jepsen-edn" and head.startswith(EXPORT_PREFIX) and time_unit is None:
-            history, events, left_out = read_export(source, codec, rename, progress)
-            return ParsedHistory(history, file_format, left_out=left_out, events=events)
-        assembled = read_foreign(
-            sources, file_format, codec, renames=rename, time_unit=time_unit, progress=progress
-        )
+            return file.read_export(codec)
+        return file.read(codec, time_unit)
     except MalformedHistory as error:
         # Any JSON begins like Jepsen's, and any table of numbers like notation. So if the very
         # first record is wrong, the file may have a format that we do not read at all.
@@ -180,7 +144,6 @@ def _read(
                 error.problem + _OTHER_FORMATS_HINT, location, error.field
             ) from error
         raise
-    return ParsedHistory(format=file_format, **assembled._asdict())
 
 
 def _is_about_first_record(error: MalformedHistory) -> bool:
@@ -207,70 +170,25 @@ def read_header(path: Path) -> JournalHeader | None:
 
 def _detect_format(source: TextFile, head: str) -> str:
     """Return the format of a file that begins with these characters."""
-    start = head.lstrip(" \t\r\n")
-    if not start:
-        return "notation"  # Treat blank text as notation, which allows blank lines.
-    for name, pattern in _FORMAT_PATTERNS:
-        if pattern.match(start):
-            return name
+    if detection.has_records(head):
+        is_json = detection.is_json(head)
+        # A journal may end in a torn line, so the whole block is parsed only for a long record.
+        first = first_record(head, is_json=is_json)
+        if first is None:
+            first = next(RecordFile(source, is_json).values(), None)
+        found = detection.format_of_record(first)
+        if found == "jepsen":
+            return "jepsen-json" if is_json else "jepsen-edn"
+        return found
+
+    if found_in_text := detection.format_of_text(head):
+        return found_in_text
+    next(source.blocks())  # If the file is not UTF-8, that is the cause to name.
     raise source.error_at(
-        f"unknown format: the file begins with {start[:20]!a}, but must be a journal, EDN, JSON, "
-        f"a Jepsen log or Hearsay's text notation{_OTHER_FORMATS_HINT}",
+        f"unknown format: the file begins with {head.lstrip()[:20]!r}, but must be a journal, EDN,"
+        f" JSON, a Jepsen log or Hearsay's text notation{_OTHER_FORMATS_HINT}",
         FILE_START,
     )
-
-
-_SKIP_FIELDS: Final = r"(?:[^{}]|\{(?:[^{}]|\{[^{}]*\})*\})*?"
-"""Skips fields of one JSON object, whose values may nest objects two levels deep."""
-
-_FORMAT_PATTERNS: Final = tuple(
-    (name, re.compile(pattern, re.DOTALL))
-    for name, pattern in (
-        # {"event": "header", ...
-        ("journal", r'\{\s*"event"|\{\s*"[^{}]*"event"\s*:'),
-        # {"ClientId": 1, "Input": {"Type": "range", "Range": ...
-        (
-            "etcd-report",
-            r'\[?\s*\{(?=[^{}]*"Input"\s*:)'
-            r'(?=.*"Type"\s*:\s*"(?:range|txn|lease\w+|compact|defragment)")'
-            r'(?=.*"(?:Range|Txn)"\s*:)',
-        ),
-        # [[{"events": ..., perhaps as the field "data" of an object
-        (
-            "dbcop-json",
-            r'(?:\{(?=\s*"(?:params|info|start|end|data)").*?"data"\s*:\s*)?'
-            r'\[[\s,\[\]]*\[\s*\{\s*"(?:events|committed|success)"',
-        ),
-        # [{"Kind": false, "Id": 0, ...
-        (
-            "porcupine-events",
-            rf'\[?\s*\{{(?={_SKIP_FIELDS}"(?i:id)"\s*:)'
-            rf'(?={_SKIP_FIELDS}"(?i:kind)"\s*:\s*(?i:false|true|0|"call))',
-        ),
-        # [{"ClientId": 0, "Input": ..., "Return": 9
-        (
-            "porcupine-json",
-            r'\[?\s*\{(?=[^{}]*"(?i:call|input|client_?id)"\s*:)(?=.*"(?i:return)"\s*:)',
-        ),
-        # Any other JSON object, or a list of them
-        ("jepsen-json", r'\[?\s*\{\s*"'),
-        # <!DOCTYPE html> ... Porcupine
-        ("porcupine-page", r"<.*\b(?i:porcupine)\b"),
-        # INFO  jepsen.util - 0 :invoke :read nil
-        ("porcupine-log", r"INFO\s+jepsen\.util - "),
-        # INFO [2026-03-02 ...] jepsen worker 0 - jepsen.util ...
-        ("jepsen-log", r"(?:[A-Z]{4,5}|\d{4}-\d\d-\d\d)\b.*\bjepsen\.\w"),
-        # 0 :invoke :read nil
-        ("jepsen-text", r":?[\w.-]+[\t ]+:(?:invoke|ok|fail|info)[\t ]"),
-        # w(1,2,0,0)
-        ("isolation-text", r"[rw]\(\d+,"),
-        # {:type :invoke ..., a list of those, a comment or a tag
-        ("jepsen-edn", r"[\[({;]|#[\w.]*\{|\#_"),
-        # Our own text, which may begin with a comment
-        ("notation", r"process |op \d|#|\d"),
-    )
-)
-"""The pattern with which the files of each format begin; the first pattern that matches decides."""
 
 
 def _load_journal(source: TextFile, progress: Progress) -> ParsedHistory:
@@ -281,7 +199,7 @@ def _load_journal(source: TextFile, progress: Progress) -> ParsedHistory:
         journal = read_journal(source.path, progress)
         left_out = tuple(count_unknown_fields(journal.unknown_fields).items())
         history = history_of(journal)
-        return ParsedHistory(history, "journal", left_out, torn=journal.torn, events=journal.events)
+        return ParsedHistory(history, left_out=left_out, torn=journal.torn, events=journal.events)
     except MalformedHistory as error:
         raise _with_column(error, source) from error
 
@@ -295,13 +213,7 @@ def _load_gzipped_journal(source: TextFile, progress: Progress) -> ParsedHistory
         try:
             return _load_journal(TextFile(path), lambda _: None)
         except MalformedHistory as error:
-            raise MalformedHistory(
-                error.problem,
-                file=str(source.path),
-                line=error.line,
-                column=error.column,
-                field=error.field,
-            ) from error
+            raise _in_file(error, source) from error
 
 
 def _with_column(error: MalformedHistory, source: TextFile) -> MalformedHistory:
@@ -309,7 +221,7 @@ def _with_column(error: MalformedHistory, source: TextFile) -> MalformedHistory:
     if error.line is None:
         return error
     text = next(islice(source.lines(), error.line - 1, None), "")
-    if len(text) > _LOCATE_CHARS_MAX:
+    if len(text) > SCAN_CHARS_MAX:
         return error
     return source.error_at(
         error.problem, Location(error.line, _column(text, error.field)), error.field
@@ -325,19 +237,20 @@ def _column(line: str, field: str | None) -> int:
             if span is None:
                 return len(line) + 1  # The line ends in the middle of a value.
             begin += span.fields.get(name, 0)
-    except EdnSyntaxError as error:
+    except BadSyntax as error:
         begin += error.offset
     return begin + 1
 
 
-def _parse_notation(text: str, file: str) -> History:
+def _parse_notation(source: TextFile, progress: Progress) -> History:
     try:
-        return parse_history(text)
+        return parse_lines(source.lines(progress))
     except MalformedHistory as error:
-        column = None
-        if error.line is not None:
-            line = text.splitlines()[error.line - 1]
-            column = len(line) - len(line.lstrip()) + 1
-        raise MalformedHistory(
-            error.problem, file=file, line=error.line, column=column, field=error.field
-        ) from error
+        raise _in_file(error, source) from error
+
+
+def _in_file(error: MalformedHistory, source: TextFile) -> MalformedHistory:
+    file = str(source.path)
+    return MalformedHistory(
+        error.problem, file=file, line=error.line, column=error.column, field=error.field
+    )

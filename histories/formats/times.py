@@ -6,34 +6,35 @@ The entries of a file come in some order, and usually have timestamps.  There ar
 2. They disagree by *jitter*, because threads write events a moment after measuring their times.
    Then a call counts as earlier than another only if neither order nor times deny it.
 3. They disagree by more, because a call's invocation was written only after the call had ended, or
-   because there were several writers. Then only the times count.
+   because there were several writers, or the file lists the newest entry first. Then only the
+   times count.
 """
 
 from __future__ import annotations
 
+from collections import defaultdict
 from collections.abc import Iterator, Sequence
-from itertools import accumulate, pairwise, starmap
-from operator import eq, le
+from itertools import accumulate, chain, islice, pairwise, zip_longest
+from operator import attrgetter, eq
 from statistics import median_low
-from typing import Final
+from types import NoneType
+from typing import Any, Final, cast
 
 from msgspec import Struct
+from msgspec.structs import replace
 
 from hearsay.histories.formats.codec import CodecError
 from hearsay.histories.formats.entry import HistoryEntry
-from hearsay.histories.formats.syntax.timestamps import parse_date, parse_time
+from hearsay.histories.formats.syntax.timestamps import EXACT_KINDS, parse_time
 from hearsay.histories.op import FOREVER
 from hearsay.histories.text.formatting import describe_duration, format_count_phrase
-from hearsay.histories.time_units import TIME_UNITS, guess_unit, to_nanos
+from hearsay.histories.time_units import TIME_UNITS, date_unit, guess_unit, to_nanos
 
 JITTER_MAX_NS: Final = 1_000_000
 """The most nanoseconds by which jitter puts a time out of order.
 
 Disorder that is longer than the calls concerned is not jitter either, however short it is.
 """
-
-_RAW_TIME_MAX: Final = FOREVER**2
-"""This bound excludes infinity, NaN, and integers that are too large for a float."""
 
 UNTIMED_NOTE: Final = "The file gives no times: events are numbered in file order, from 0."
 
@@ -46,19 +47,46 @@ class Times(Struct, frozen=True):
         measured: True if the times come from the file. Otherwise they only give the order.
         notes: Sentences about how the times were read or changed.
         unit: The unit of the file's times; ``None`` if nothing shows it, and they are taken as ns.
+        order: The positions of the entries in order of time, unless they are in that order already.
     """
 
     nanos: Sequence[int]
     measured: bool
     notes: tuple[str, ...] = ()
     unit: str | None = None
+    order: Sequence[int] | None = None
 
     def elapsed_ns(self, since: HistoryEntry, until: HistoryEntry) -> int:
         """Return the nanoseconds between the file's times of two entries; 0 if they are unknown."""
-        first, last = _raw_time(since), _raw_time(until)
+        first, last = parse_time(since.time), parse_time(until.time)
         if not self.measured or first is None or last is None:
             return 0
         return round((last - first) * TIME_UNITS[self.unit or "ns"])
+
+
+def in_index_order(entries: Sequence[HistoryEntry]) -> Sequence[HistoryEntry]:
+    """Return the entries in the order of their indexes, if each has an index of its own.
+
+    Raises:
+        CodecError: The indexes show that the lines are out of order, but not which order is right.
+    """
+    indexes: list[Any] = [entry.index for entry in entries]
+    if set(map(type, indexes)) != {int} or _never_decrease(indexes):
+        return entries
+    if len(set(indexes)) == len(indexes):
+        return sorted(entries, key=attrgetter("index"))
+
+    # The logs of two clients may each count from 0. Without times, nothing relates them.
+    invocations = [entry for entry in entries if entry.type == "invoke"]
+    for before, entry in pairwise(invocations):
+        if entry.time is None and cast("int", entry.index) < cast("int", before.index):
+            raise CodecError(
+                f"goes back from {before.index} to {entry.index}, and there is no time to tell"
+                " which call came first; give each entry a time, or an index in the whole history",
+                entry,
+                "index",
+            )
+    return entries
 
 
 def times_of(
@@ -84,12 +112,12 @@ def times_of(
         return _times_of_partly_timed_file(entries, timed, times_ns)
 
     if not _never_decrease(times_ns):
-        times_ns, changes = _repair_order(entries, times_ns, in_order=in_order)
-        notes += changes
-    elif len(times_ns) > 1 and times_ns[0] == times_ns[-1]:
+        repaired = _repair_order(entries, times_ns, in_order=in_order)
+        return replace(repaired, notes=notes + repaired.notes, unit=unit)
+    if in_order and len(times_ns) > 1 and times_ns[0] == times_ns[-1]:
         note = "All entries have the same time: events are numbered in the order of the file."
         return _by_position(entries, note)
-    elif in_order and _have_ties(times_ns):
+    if in_order and _have_ties(times_ns):
         times_ns = _break_ties(entries, times_ns)
     return Times(times_ns, measured=True, notes=notes, unit=unit)
 
@@ -99,7 +127,7 @@ def _by_position(entries: Sequence[HistoryEntry], note: str) -> Times:
 
 
 def _times_of_partly_timed_file(
-    entries: Sequence[HistoryEntry], timed: Sequence[HistoryEntry], times_ns: Sequence[int]
+    entries: Sequence[HistoryEntry], timed: Sequence[HistoryEntry], times_ns: list[int]
 ) -> Times:
     """Go by the order of the file, which alone covers all entries; the times must agree with it."""
     share = f"{len(timed):,} of {len(entries):,} entries have a time"
@@ -114,12 +142,12 @@ def _times_of_partly_timed_file(
     raise CodecError(problem, untimed, "time")
 
 
-def _never_decrease(times: Sequence[int]) -> bool:
-    return all(starmap(le, pairwise(times)))
+def _never_decrease(numbers: list[int]) -> bool:
+    return numbers == sorted(numbers)
 
 
 def _have_ties(sorted_times: Sequence[int]) -> bool:
-    return any(starmap(eq, pairwise(sorted_times)))
+    return any(map(eq, sorted_times, islice(sorted_times, 1, None), strict=False))
 
 
 def unit_note(unit: str) -> str:
@@ -129,15 +157,18 @@ def unit_note(unit: str) -> str:
 
 def _timed_entries(entries: Sequence[HistoryEntry]) -> tuple[Sequence[HistoryEntry], list[float]]:
     """Return the entries that have a time, and those times as numbers."""
-    integer_times: list[float] = [entry.time for entry in entries if type(entry.time) is int]
-    if len(integer_times) == len(entries):
-        return entries, integer_times
+    given: list[Any] = [entry.time for entry in entries]
+    kinds = set(map(type, given))
+    if kinds == {int}:
+        return entries, given
+    if kinds == {NoneType}:
+        return (), []
 
     timed: list[HistoryEntry] = []
     raw_times: list[float] = []
     latest: dict[int, float | None] = {}
     for entry in entries:
-        number = _raw_time(entry)
+        number = parse_time(entry.time)
         if number is None and entry.time is not None:
             problem = "must be a number, or a date such as 2026-03-02T10:11:12.345Z"
             raise CodecError(problem, entry, "time")
@@ -151,37 +182,20 @@ def _timed_entries(entries: Sequence[HistoryEntry]) -> tuple[Sequence[HistoryEnt
     return timed, raw_times
 
 
-def _raw_time(entry: HistoryEntry) -> float | None:
-    """Return the time of an entry in the file's unit, or in nanoseconds if it is a date."""
-    match entry.time:
-        case bool():
-            return None
-        case int(time) | float(time):
-            return time if abs(time) < _RAW_TIME_MAX else None
-        case str(text):
-            return parse_time(text)
-        case _:
-            return None
-
-
-def _is_dated(entry: HistoryEntry) -> bool:
-    return type(entry.time) is str and parse_date(entry.time) is not None
-
-
 def _convert_to_nanos(
     entries: Sequence[HistoryEntry], raw_times: Sequence[float], unit: str | None
 ) -> tuple[list[int], str | None, tuple[str, ...]]:
     """Return the entries' times in nanoseconds, their unit if known, and a note on a guess."""
     notes: tuple[str, ...] = ()
-    texts = (entry for entry in entries if type(entry.time) is str)
-    if dated := next(filter(_is_dated, texts), None):
+    if not EXACT_KINDS.keys().isdisjoint(set(map(type, raw_times))):
+        _refuse_mixed_kinds(entries, raw_times)
         if unit is not None:
-            raise CodecError("is a date, which has no unit: leave out --time-unit", dated, "time")
-        for entry in entries:
-            if entry.time is not None and not _is_dated(entry):
-                raise CodecError("is a number, but other times are dates", entry, "time")
+            problem = f"is {_describe_kind(raw_times[0])}: leave out --time-unit"
+            raise CodecError(problem, entries[0], "time")
         unit = "ns"
-    elif unit is None:
+    else:
+        _refuse_mixed_units(entries, raw_times)
+    if unit is None:
         unit = guess_unit(raw_times)
         if unit and unit != "ns":
             notes = (unit_note(unit),)
@@ -194,29 +208,110 @@ def _convert_to_nanos(
     return times_ns, unit, notes
 
 
-def _repair_order(
-    entries: Sequence[HistoryEntry], times_ns: list[int], *, in_order: bool
-) -> tuple[list[int], tuple[str, ...]]:
-    """Return the times to use when ``times_ns`` contradicts the file's order, and notes.
+def _describe_kind(time: float) -> str:
+    return EXACT_KINDS.get(type(time), "a bare number")
+
+
+def _refuse_mixed_kinds(entries: Sequence[HistoryEntry], raw_times: Sequence[float]) -> None:
+    for entry, time in zip(entries, raw_times, strict=True):
+        if type(time) is not type(raw_times[0]):
+            raise CodecError(
+                f"is {_describe_kind(time)}, but another time is {_describe_kind(raw_times[0])};"
+                " write all times in the same way",
+                entry,
+                "time",
+            )
+
+
+def _refuse_mixed_units(entries: Sequence[HistoryEntry], raw_times: Sequence[float]) -> None:
+    """Refuse a file in which one client wrote 1766700000, and another 1766700000123."""
+    earliest, latest = min(raw_times), max(raw_times)
+    coarse, fine = date_unit(earliest), date_unit(latest)
+    if coarse is None or fine is None or coarse == fine:
+        return
+    # A clock that counts nanoseconds from the start of a test passes both, but without a jump.
+    if not any(2 * earliest < time < latest / 2 for time in raw_times):
+        raise CodecError(
+            f"looks like a date in {fine}, but the time {earliest} looks like one in {coarse};"
+            " write all times in one unit",
+            entries[raw_times.index(latest)],
+            "time",
+        )
+
+
+def _repair_order(entries: Sequence[HistoryEntry], times_ns: list[int], *, in_order: bool) -> Times:
+    """Return the times to use when ``times_ns`` contradicts the file's order.
 
     If the disorder is jitter, the calls' intervals are widened to allow for both orders. If it is
     more, or the order of the file means nothing (``in_order`` is false), only the times count.
     """
-    adjusted = _monotonic_per_process(entries, times_ns)
+    positions: Sequence[int] = range(len(entries))
+
+    def sorted_times(nanos: list[int], *notes: str) -> Times:
+        order = sorted(positions, key=nanos.__getitem__)
+        return Times(nanos, measured=True, notes=notes, order=order)
+
+    adjusted = times_ns
+    is_shuffled = False
+    if not _each_process_goes_forward(entries, times_ns):
+        if by_process := _pair_by_times(entries, times_ns):
+            positions = by_process
+            is_shuffled = True
+        else:
+            adjusted = _monotonic_per_process(entries, times_ns)
+
     if not in_order:
+        if adjusted is times_ns:
+            return sorted_times(times_ns)
         raised = [new - old for new, old in zip(adjusted, times_ns, strict=True) if new > old]
-        if not raised:
-            return adjusted, ()
-        return adjusted, (f"{_describe_out_of_order(raised)}: each process keeps its order.",)
+        note = f"{_describe_out_of_order(raised)}: each process keeps its order."
+        return sorted_times(adjusted, note)
 
     running_max = accumulate(times_ns, max)
     lags_ns = [top - time for top, time in zip(running_max, times_ns, strict=True) if top > time]
     disorder = _describe_out_of_order(lags_ns)
-    if not _is_jitter(entries, adjusted):
+    if is_shuffled or not _is_jitter(entries, adjusted):
         note = f"{disorder}: events are ordered by their times, not by their position in the file."
-        return adjusted, (note,)
+        return sorted_times(adjusted, note)
     note = f"{disorder}: calls count as concurrent where times and file disagree."
-    return _break_ties(entries, _widen_intervals(entries, adjusted)), (note,)
+    return sorted_times(_break_ties(entries, _widen_intervals(entries, adjusted)), note)
+
+
+def _each_process_goes_forward(entries: Sequence[HistoryEntry], times: Sequence[int]) -> bool:
+    last = defaultdict[int, int](int)
+    for entry, time in zip(entries, times, strict=True):
+        if time < last[entry.process]:
+            return False
+        last[entry.process] = time
+    return True
+
+
+def _pair_by_times(entries: Sequence[HistoryEntry], times: Sequence[int]) -> list[int] | None:
+    """Return the positions of each process's entries in the only order that their times allow.
+
+    A process alternates between invocations and completions, so its n-th earliest completion ends
+    its n-th earliest call. Return ``None`` if the times deny that, or leave the order open.
+    """
+    by_process = defaultdict[int, tuple[list[int], list[int]]](lambda: ([], []))
+    for position in sorted(range(len(entries)), key=times.__getitem__):
+        invocations, completions = by_process[entries[position].process]
+        is_invocation = entries[position].type == "invoke"
+        (invocations if is_invocation else completions).append(position)
+
+    order = []
+    for invocations, completions in by_process.values():
+        for positions in (invocations, completions):
+            if _have_ties([times[position] for position in positions]):
+                return None
+        # A file may have no invocations at all, and the last call may have no completion.
+        if invocations and len(invocations) - len(completions) not in (0, 1):
+            return None
+        calls = chain.from_iterable(zip_longest(invocations, completions))
+        alternating = [position for position in calls if position is not None]
+        if not _never_decrease([times[position] for position in alternating]):
+            return None
+        order += alternating
+    return order
 
 
 def _describe_out_of_order(amounts_ns: Sequence[int]) -> str:
@@ -261,7 +356,7 @@ def _monotonic_per_process(entries: Sequence[HistoryEntry], times: Sequence[int]
     """
     durations = (times[ended] - times[begun] for begun, ended in _call_positions(entries))
     positive = [duration for duration in durations if duration > 0]
-    tolerance_ns = min(JITTER_MAX_NS, median_low(positive)) if positive else JITTER_MAX_NS
+    tolerance_ns = min(JITTER_MAX_NS, median_low(positive)) if positive else 0
 
     last: dict[int, int] = {}
     repaired: list[int] = []
@@ -275,7 +370,7 @@ def _monotonic_per_process(entries: Sequence[HistoryEntry], times: Sequence[int]
             raise CodecError(
                 f"process {entry.process} {problem}: this entry is"
                 f" {describe_duration(before - time)} earlier than"
-                " the previous entry of that process",
+                " the previous entry of that process; is a line missing, or a clock wrong?",
                 entry,
                 "time",
             )

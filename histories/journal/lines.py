@@ -5,6 +5,7 @@ If the writer is killed, only the last line can be *torn*, that is, partly writt
 
 from __future__ import annotations
 
+from codecs import BOM_UTF8
 from collections.abc import Callable, Iterator
 from functools import partial
 from io import BytesIO
@@ -70,6 +71,8 @@ def blocks(path: Path) -> Iterator[bytes]:
     """Yield the file in blocks of whole lines; the last line may be torn or cut for its length."""
     try:
         with open_input(path) as stream:
+            if stream.peek().startswith(BOM_UTF8):  # An editor may have saved the file.
+                stream.read(len(BOM_UTF8))
             while block := stream.read(_BLOCK_BYTES) + stream.readline(LINE_BYTES_MAX + 1):
                 yield block
                 if not block.endswith(b"\n"):

@@ -16,6 +16,7 @@ from tests.tidy.source_tree import nodes, parsed, python_files, relative
 
 # These files define ``__hash__``, and no order depends on it.
 MAY_CALL_HASH = {
+    "histories/formats/codecs/base.py",  # It only asks whether a value has one.
     "checker/models/snapshot.py",
     "histories/calls/call.py",
     "histories/calls/values.py",

@@ -29,7 +29,8 @@ from hearsay.histories.errors import MalformedHistory
 from hearsay.histories.formats.assembly import assemble
 from hearsay.histories.formats.codec import Codec, CodecError, Decoded, Vocabulary
 from hearsay.histories.formats.entry import HistoryEntry
-from hearsay.histories.formats.read import ParsedHistory
+from hearsay.histories.formats.parsed import ParsedHistory
+from hearsay.histories.formats.transcript import Transcript
 from hearsay.histories.history import History
 from hearsay.histories.initial_state import infer_initial_values
 from hearsay.histories.op import Op
@@ -176,7 +177,7 @@ def _matching_suggestions(
             names = {functions_of(op.call)[0] for op in history.first_of_each_function()}
         else:
             try:
-                history = assemble(entries, codec, in_order=False).history
+                history = assemble(Transcript(entries, in_order=False), codec).history
             except CodecError:
                 continue
             names = {entry.f for entry in entries}

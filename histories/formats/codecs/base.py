@@ -12,14 +12,14 @@ verdict counts those.  A completion *fills in* its invocation if it has values w
 
 from __future__ import annotations
 
-import json
 import re
-from collections.abc import Hashable, Iterable, Iterator, Sequence
+from collections.abc import Callable, Hashable, Iterable, Iterator, Sequence
 from dataclasses import dataclass, field, replace
-from typing import ClassVar, Final, Self, TypeGuard, cast
+from typing import Any, ClassVar, Final, Self, TypeGuard, cast
 
 from msgspec import structs
 
+from hearsay.base.printable import printable_json
 from hearsay.histories.calls.call import (
     Call,
     Dequeue,
@@ -31,6 +31,7 @@ from hearsay.histories.calls.call import (
     Scalar,
     Value,
     Write,
+    ok_with,
 )
 from hearsay.histories.errors import UnsupportedValue
 from hearsay.histories.formats.codec import (
@@ -43,6 +44,7 @@ from hearsay.histories.formats.codec import (
 )
 from hearsay.histories.formats.entry import Data, EdnSet, HistoryEntry, freeze_data
 
+DONE: Final = Ok()
 UNFINISHED: Final = Indeterminate("no completion was recorded")
 NIL_READ: Final = LeftOut("reads that answered nil")
 NO_KEY_READ: Final = LeftOut("errors of reads that say that the key does not exist")
@@ -50,6 +52,7 @@ ANSWERED_FALSE: Final = LeftOut("calls that answered false, taken as failed")
 
 READS: Final = ("read", "get")
 DELETES: Final = ("delete", "del")
+_CALLS_WITHOUT_ARGUMENT: Final[frozenset[type]] = frozenset({Read, Dequeue, GenerateId})
 
 _CLAUSE: Final = r"(^|[:=] ?|[0-9] |\berr(or)? |^not found )"
 _ABSENT: Final = "(does ?not ?exist|not ?found)"
@@ -126,40 +129,54 @@ class ObjectCodec:
         return replace(self, nil_is_absent=True)
 
     def read(self, invocation: HistoryEntry, completion: HistoryEntry | None) -> Iterable[Decoded]:
-        # This runs for every call in a file, so it is not split into smaller methods.
         key, argument = self.split_key(invocation)
-        # A read that fails with "key not found" has really answered.  If nil means absent, it is a
-        # read of nil.  Otherwise it stays a failure and is counted, so that the file is read again.
-        if invocation.f in READS and completion is not None and finds_no_key(completion, key):
-            if self.nil_is_absent:
-                completion = structs.replace(completion, type="ok", value=None)
-            else:
-                yield NO_KEY_READ
         if completion is None or completion.type != "ok":
-            yield DecodedOp(
-                self.decode_call(key, argument, invocation), outcome_without_answer(completion)
-            )
-            return
+            return self._read_unanswered(key, argument, invocation, completion)
 
-        # A completion may fill in its invocation: ``:write nil`` may end as ``:write 3``. A return
-        # value, as in Porcupine's files, never does that, and a delete has no argument to fill in.
         key, output = self.split_answer(key, completion)
-        may_fill = (
-            self.completion_fills_args
-            and not completion.is_return_value
-            and invocation.f not in DELETES
-        )
-        if may_fill and not is_status(output) and fills_in(output, argument):
+        f = invocation.f
+        is_plain_read = argument is None and f in READS
+        if (
+            not is_plain_read
+            and output != argument
+            and self._fills_in(completion, argument, output)
+        ):
             argument = output
         call = self.decode_call(key, argument, invocation)
-        yield from self.decode_answer(call, argument, output, completion)
+        decoded = self.decode_answer(call, argument, output, completion)
+        if argument is None:
+            return decoded
 
         # Report an argument that the call had no use for.  But some tools copy the answer of a read
         # into its invocation, and that is no argument.
-        is_delete = isinstance(call, Write) and invocation.f in DELETES
-        takes_no_argument = invocation.f in READS or isinstance(call, Read | Dequeue | GenerateId)
+        is_delete = f in DELETES and type(call) is Write
+        takes_no_argument = f in READS or type(call) in _CALLS_WITHOUT_ARGUMENT
         if is_delete or (takes_no_argument and not self.echoes_argument(argument, output)):
-            yield from report_unused_argument(argument, invocation)
+            return *decoded, *report_unused_argument(argument, invocation)
+        return decoded
+
+    def _fills_in(self, completion: HistoryEntry, argument: Data, output: Data) -> bool:
+        """Return whether a completion fills in its invocation, as 3 does in ``:write nil``."""
+        # A return value, as in Porcupine's files, never does, and a delete has no argument.
+        if completion.is_return_value or completion.f in DELETES or not self.completion_fills_args:
+            return False
+        return not is_status(output) and fills_in(output, argument)
+
+    def _read_unanswered(
+        self, key: str, argument: Data, invocation: HistoryEntry, completion: HistoryEntry | None
+    ) -> Iterable[Decoded]:
+        call = self.decode_call(key, argument, invocation)
+        unanswered = DecodedOp(call, outcome_without_answer(completion))
+        if completion is None or invocation.f not in READS or not finds_no_key(completion, key):
+            return (unanswered,)
+
+        # A read that fails with "key not found" has really answered.  If nil means absent, it is a
+        # read of nil.  Otherwise it stays a failure and is counted, so that the file is read again.
+        if self.nil_is_absent:
+            return ObjectCodec.read(
+                self, invocation, structs.replace(completion, type="ok", value=None)
+            )
+        return NO_KEY_READ, unanswered
 
     def decode_call(self, key: str, value: Data, invocation: HistoryEntry) -> Call:
         """Return the call that ``invocation`` stands for.  Raises CodecError."""
@@ -176,10 +193,12 @@ class ObjectCodec:
         Raises:
             CodecError: The answer has the wrong shape for this kind of call.
         """
+        if output is argument or output is None:
+            return (DecodedOp(call, DONE),)
         # An answer of false is a refusal, unless it only repeats a false that was written.
-        if output is False and argument is not False:
+        if output is False:
             return DecodedOp(call, Failed("answered false")), ANSWERED_FALSE
-        return DecodedOp(call, Ok()), *report_unused_answer(argument, output, entry)
+        return DecodedOp(call, DONE), *report_unused_answer(argument, output, entry)
 
     def echoes_argument(self, argument: Data, output: Data) -> bool:
         """Return whether the answer of a read says again what its invocation says."""
@@ -198,9 +217,9 @@ class ObjectCodec:
             CodecError: They have different keys.
         """
         other, output = self.split_key(completion)
-        if key == self.default_key:  # The invocation has named no key.
+        if key in (other, self.default_key):  # The invocation may have named no key.
             return other, output
-        if other not in (key, self.default_key):
+        if other != self.default_key:
             raise CodecError(
                 f"has the key {other!r}, but the call that it completes has the key {key!r}",
                 completion,
@@ -210,10 +229,13 @@ class ObjectCodec:
 
     def unknown_function(self, invocation: HistoryEntry) -> CodecError:
         """Return the error for a function that this codec does not have."""
+        if not invocation.f:
+            problem = f"is missing: it names the call, and this test has {self.vocabulary}"
+            return CodecError(problem, invocation, "f")
         return CodecError(
             f"{invocation.f!r} is not an operation of this test,"
             f" which has {self.vocabulary}; if it "
-            f"is another name for one of these, use --rename {invocation.f or 'NAME'}=NAME",
+            f"is another name for one of these, use --rename {invocation.f}=NAME",
             invocation,
             "f",
         )
@@ -221,9 +243,9 @@ class ObjectCodec:
 
 def finds_no_key(completion: HistoryEntry, key: str) -> bool:
     """Return whether a call did not end "ok", with an error that says that ``key`` is absent."""
-    if completion.type == "ok":
-        return False
     error = completion.error
+    if completion.type == "ok" or not error:
+        return False
     return bool(_NO_KEY_CODE.search(error) or _NO_KEY_IN_WORDS.search(_plain_words(error, key)))
 
 
@@ -243,23 +265,23 @@ def _plain_words(error: str, key: str) -> str:
 
 def decoded_ok(call: Call, *values: Value) -> tuple[Decoded]:
     """Return the one operation in which ``call`` returned ``values``."""
-    return (DecodedOp(call, Ok(*values)),)
+    return (DecodedOp(call, ok_with(values)),)
 
 
 def report_unused_answer(argument: Data, output: Data, entry: HistoryEntry) -> Iterator[LeftOut]:
     """Report the answer ``output``, unless it only says "done" or repeats ``argument``."""
-    is_done = _is_blank(output, entry) or (is_status(output) and output is not False)
+    is_done = is_blank(output, entry) or (is_status(output) and output is not False)
     if not is_done and not is_same(output, argument):
         yield LeftOut(f"answers to {entry.f or 'a call'} that Hearsay cannot interpret")
 
 
 def report_unused_argument(argument: Data, entry: HistoryEntry) -> Iterator[LeftOut]:
     """Report the argument of a call that takes none."""
-    if not _is_blank(argument, entry):
+    if not is_blank(argument, entry):
         yield LeftOut(f"arguments of {entry.f or 'a call'} that Hearsay cannot interpret")
 
 
-def _is_blank(value: Data, entry: HistoryEntry) -> bool:
+def is_blank(value: Data, entry: HistoryEntry) -> bool:
     """Return whether a value is nil, or the zero value that Go writes in its place."""
     return not value if entry.is_return_value else value is None
 
@@ -308,37 +330,42 @@ def are_keyed(entries: Sequence[HistoryEntry]) -> bool:
     For example, ``:write [1 3]`` and ``:read [1 nil]`` are calls on the key 1. But if the file also
     has a bare ``:write 3``, then ``[1 3]`` is just a value.
     """
-    invocations = [entry for entry in entries if entry.type == "invoke"]
-    answers = [entry for entry in entries if entry.type == "ok"]
-    if invocations:
-        # The completion of a cas is a list without a key if it repeats [expected replacement].
-        lists = [entry for entry in answers if isinstance(entry.value, list) and entry.f != "cas"]
-        need_keys = invocations + lists
-    else:
-        need_keys = answers
+    has_invocations = any(entry.type == "invoke" for entry in entries)
+    has_pair = False
+    for entry in entries:
+        is_list = isinstance(entry.value, list)
+        if entry.type == "ok":
+            # The completion of a cas is a list without a key if it repeats [expected replacement].
+            needs_key = not has_invocations or (is_list and entry.f != "cas")
+        else:
+            needs_key = entry.type == "invoke"
+        if not needs_key:
+            continue
+        if entry.key is not None or _key_value_pair(entry) is None:
+            return False
+        has_pair = has_pair or is_list
+    return has_pair
 
-    if any(entry.key is not None or _key_value_pair(entry) is None for entry in need_keys):
-        return False
-    return any(isinstance(entry.value, list) for entry in need_keys)
 
-
-def _key_value_pair(entry: HistoryEntry) -> tuple[Data, Data] | None:
+def _key_value_pair(entry: HistoryEntry) -> Sequence[Data] | None:
     """Return (key, value) if the entry's value can be read as that.
 
     A compare-and-set must look like ``[key [3 4]]`` or ``[key 3 4]``, because ``[3 4]`` alone has
     no key. A delete, and the invocation of a read, may give just the key.
     """
+    pair = entry.value
+    if type(pair) is list and len(pair) == 2 and pair[0] is not None:
+        if entry.f != "cas" or isinstance(pair[1], list):
+            return pair
+        # Only a completion can be a key with the answer true or false.
+        is_answer = entry.type == "ok" and (pair[1] is None or is_status(pair[1]))
+        return pair if is_answer else None
+
     match entry.value:
         case EdnSet() | [None, *_] | bool():  # Neither nil nor a boolean is ever a key.
             return None
         case [key, expected, replacement] if entry.f == "cas":
             return key, [expected, replacement]
-        case [key, value] if entry.f == "cas" and not isinstance(value, list):
-            # Only a completion can be a key with the answer true or false.
-            is_answer = entry.type == "ok" and (value is None or is_status(value))
-            return (key, value) if is_answer else None
-        case [key, value]:
-            return key, value
         case [key, value, version] if entry.type == "ok":  # A value with its version.
             return key, [value, version]
         case int() | str() as key if entry.f in DELETES and not is_status(key):
@@ -351,8 +378,8 @@ def _key_value_pair(entry: HistoryEntry) -> tuple[Data, Data] | None:
 
 def to_scalar(value: Data) -> Scalar:
     """Return ``value`` as one value: a list, set or map is frozen, and not taken apart."""
-    if not isinstance(value, list | dict):
-        return value
+    if type(value) in _SCALARS:
+        return value  # type: ignore[return-value]  # A table is faster than ``isinstance``.
     try:
         return cast("Scalar", freeze_data(value))
     except UnsupportedValue:  # It holds NaN, or is very deep; its text can still be compared.
@@ -361,20 +388,21 @@ def to_scalar(value: Data) -> Scalar:
 
 def to_elements(value: Data) -> Value:
     """Return a collection as a tuple, and a single value as it is."""
-    match value:
-        case list():
-            if _SCALARS.issuperset(map(type, value)):
-                return tuple(value)  # type: ignore[arg-type]  # Only scalars, as nearly always.
+    if isinstance(value, list):
+        elements: tuple[Any, ...] = tuple(value)
+        try:
+            hash(elements)  # This is the fastest way to see that no element is a collection.
+        except TypeError:
             return tuple(map(to_scalar, value))
-        case dict():
-            return tuple(to_edn([key, item]) for key, item in value.items())
-        case _:
-            return value
+        return elements
+    if isinstance(value, dict):
+        return tuple(to_edn([key, item]) for key, item in value.items())
+    return value
 
 
 def to_ordered_elements(value: Data, entry: HistoryEntry) -> Value:
     """Return what a read of a list saw; nil is the empty list.  Raises CodecError for a set."""
-    if isinstance(value, EdnSet) and len(value) > 1:
+    if type(value) is EdnSet and len(value) > 1:
         raise CodecError("a read of a list returns a set, which has no order", entry)
     return () if value is None else to_elements(value)
 
@@ -412,7 +440,7 @@ def to_text(value: Data) -> str:
             return str(value)
 
 
-def to_edn(value: Data) -> str:
+def to_edn(value: Data, quote: Callable[[str], str] = printable_json) -> str:
     """Return a value as EDN text.  Sets and maps are sorted, so equal values give equal text."""
     match value:
         case None:
@@ -420,13 +448,15 @@ def to_edn(value: Data) -> str:
         case bool():
             return "true" if value else "false"
         case EdnSet():
-            return f"#{{{' '.join(sorted(map(to_edn, value)))}}}"
+            return f"#{{{' '.join(sorted(to_edn(item, quote) for item in value))}}}"
         case list():
-            return f"[{' '.join(map(to_edn, value))}]"
+            return f"[{' '.join(to_edn(item, quote) for item in value)}]"
         case dict():
-            pairs = sorted(f"{to_edn(key)} {to_edn(item)}" for key, item in value.items())
+            pairs = sorted(
+                f"{to_edn(key, quote)} {to_edn(item, quote)}" for key, item in value.items()
+            )
             return f"{{{', '.join(pairs)}}}"
         case str():
-            return json.dumps(value)
+            return quote(value)
         case _:
             return repr(value)

@@ -7,7 +7,7 @@ from dataclasses import dataclass, field, replace
 from typing import ClassVar, Final, Self
 
 from hearsay.histories.calls.call import Call, Read, Txn, Write
-from hearsay.histories.formats.codec import Decoded, LeftOut, Vocabulary
+from hearsay.histories.formats.codec import CodecError, Decoded, LeftOut, Vocabulary
 from hearsay.histories.formats.codecs.base import KeyNames, ObjectCodec, decoded_ok, to_scalar
 from hearsay.histories.formats.codecs.transactions import REGISTER_TXNS
 from hearsay.histories.formats.entry import Data, HistoryEntry
@@ -93,7 +93,7 @@ class SubkeyCodec(SnapshotCodec):
     """The codec in which ``:write k`` writes several subkeys of k in turn, and ``:read`` gets them.
 
     A read returns ``[k [...]]``.  The list has the name of each subkey ("k_0"), in reverse order
-    of writing, and nil for an absent subkey.
+    of writing, and nil for an absent subkey. In elle-cli's form, ``:add [k "k_0"]`` writes one.
 
     Each subkey becomes a register that holds 1 once it is written. So ``[k [nil "k_0"]]`` is a
     transaction that reads nil from "k.1", and then 1 from "k.0".
@@ -120,7 +120,10 @@ class SubkeyCodec(SnapshotCodec):
         return replace(self, keys=keys, widths=widths, has_names=has_names)
 
     def echoes_argument(self, argument: Data, output: Data) -> bool:
-        return argument == output or (isinstance(output, list) and output[:1] == [argument])
+        names_key = (
+            isinstance(output, list) and bool(output) and argument in (output[0], [output[0], None])
+        )
+        return argument == output or names_key
 
     def decode_answer(
         self, call: Call, argument: Data, output: Data, entry: HistoryEntry
@@ -138,7 +141,9 @@ class SubkeyCodec(SnapshotCodec):
 
     def decode_call(self, key: str, value: Data, invocation: HistoryEntry) -> Call:
         match invocation.f:
-            case "write" | "insert":
+            case "write" | "insert" | "add" if isinstance(value, list):
+                return Txn("", (self._write_of_subkey(value, invocation),))
+            case "write" | "insert" | "add":
                 name = self.keys.of(value)
                 indices = range(self.widths.get(name) or 1)
                 return Txn("", tuple(Write(f"{name}.{index}", 1) for index in indices))
@@ -146,6 +151,17 @@ class SubkeyCodec(SnapshotCodec):
                 return _PLACEHOLDER_READ
             case _:
                 raise self.unknown_function(invocation)
+
+    def _write_of_subkey(self, value: list[Data], invocation: HistoryEntry) -> Write:
+        match value:
+            case [key, str() as subkey]:
+                name = self.keys.of(key)
+                prefix, _, index = subkey.rpartition("_")
+                if prefix == name and index.isdecimal():
+                    return Write(f"{name}.{index}", 1)
+            case _:
+                pass
+        raise CodecError('a write needs a key, or a key and its subkey: [6 "6_0"]', invocation)
 
     def _subkey_values(
         self, name: str, seen: Sequence[Data]

@@ -2,8 +2,9 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from dataclasses import dataclass, replace
+from functools import cache, partial
 from typing import ClassVar, Final, Self, TypeGuard
 
 from hearsay.histories.calls.call import (
@@ -24,6 +25,7 @@ from hearsay.histories.formats.codecs.base import (
     ObjectCodec,
     decoded_ok,
     fills_in,
+    is_blank,
     is_same,
     outcome_without_answer,
     report_unused_answer,
@@ -69,12 +71,12 @@ class RegisterCodec(ObjectCodec):
     stored. Each way to read all such writes of a file is an *interpretation*.
 
     Attributes:
-        keys_holding_not_found: The keys to which somebody wrote the text "not-found".
+        keys_holding_not_found: Returns the keys to which somebody wrote the text "not-found".
         interpretations: What the writes may have stored; this codec goes by the first.
         inserts_are_cas: False if ``:insert`` adds an element to a collection in this file.
     """
 
-    keys_holding_not_found: frozenset[str] = frozenset()
+    keys_holding_not_found: Callable[[], frozenset[str]] = frozenset
     interpretations: Sequence[Interpretation] = (Interpretation(),)
     inserts_are_cas: bool = True
 
@@ -91,19 +93,23 @@ class RegisterCodec(ObjectCodec):
         if not functions.isdisjoint(_INSERTS):
             codec = replace(codec, inserts_are_cas=codec.inserts_create_keys(entries))
 
-        writes = [entry for entry in entries if entry.f in _WRITES and entry.type == "invoke"]
-        keys = {key for key, value in map(codec.split_key, writes) if value == _NOT_FOUND}
         return replace(
             codec,
-            keys_holding_not_found=frozenset(keys),
+            keys_holding_not_found=cache(partial(codec.keys_written_with, _NOT_FOUND, entries)),
             interpretations=codec.interpret_writes(entries),
         )
+
+    def keys_written_with(self, value: Data, entries: Sequence[HistoryEntry]) -> frozenset[str]:
+        writes = (entry for entry in entries if entry.f in _WRITES and entry.type == "invoke")
+        return frozenset(key for key, written in map(self.split_key, writes) if written == value)
 
     def interpret_writes(self, entries: Sequence[HistoryEntry]) -> Sequence[Interpretation]:
         """Return the interpretations of the writes, the likeliest first.
 
         If all writes only answer "done", there is just one.
         """
+        if not _has_answering_write(entries):
+            return self.interpretations
         writes = list(self.write_attempts(entries))
         answered = [write for write in writes if write.answer is not None]
         if not answered:
@@ -118,12 +124,12 @@ class RegisterCodec(ObjectCodec):
             )
 
         reads, swapped = [], []
-        for entry in entries:
+        for position, entry in enumerate(entries):
             key, value = self.split_key(entry)
             if entry.f in _READS and entry.type == "ok" and value is not None:
-                reads.append(ObservedValue(entry.number, key, value))
+                reads.append(ObservedValue(position, key, value))
             elif entry.f == "cas" and type(value) is list and value:
-                swapped.append(ObservedValue(entry.number, key, value[-1]))
+                swapped.append(ObservedValue(position, key, value[-1]))
         return rank_interpretations(writes, reads, swapped)
 
     def inserts_create_keys(self, entries: Sequence[HistoryEntry]) -> bool:
@@ -138,18 +144,23 @@ class RegisterCodec(ObjectCodec):
 
     def write_attempts(self, entries: Sequence[HistoryEntry]) -> Iterator[WriteAttempt]:
         """Yield the writes that did not fail, in the order of their invocations."""
+        positions = {id(entry): position for position, entry in enumerate(entries)}
         for invocation, completion in calls_of(entries):
             if invocation.f not in _WRITES or invocation.type != "invoke":
                 continue
             key, argument = self.split_key(invocation)
+            began = positions[id(invocation)]
             if completion is None or completion.type == "info":
-                yield WriteAttempt(invocation.number, key, argument)
+                yield WriteAttempt(invocation.number, began, key, argument)
             elif completion.type == "ok":
                 key, output = self.split_answer(key, completion)
                 is_understood = output is False or _is_previous(output)  # See ``decode_answer``.
                 if is_understood or not _says_more_than_done(argument, output, completion):
                     output = None
-                yield WriteAttempt(invocation.number, key, argument, output, completion)
+                ended = positions[id(completion)]
+                yield WriteAttempt(
+                    invocation.number, began, key, argument, output, completion, ended
+                )
 
     def alternatives(self) -> Iterator[Self]:
         """Yield a codec for each other interpretation of the writes' completions."""
@@ -168,7 +179,7 @@ class RegisterCodec(ObjectCodec):
                 invocation,
             )
         if invocation.number not in stored:
-            return super(RegisterCodec, self).read(invocation, completion)
+            return ObjectCodec.read(self, invocation, completion)
 
         # This write stored something other than what it sent.
         key, argument = self.split_key(invocation)
@@ -202,19 +213,17 @@ class RegisterCodec(ObjectCodec):
     def decode_answer(
         self, call: Call, argument: Data, output: Data, entry: HistoryEntry
     ) -> Iterable[Decoded]:
-        if isinstance(call, Read):
+        if type(call) is Read:
             return self._decode_read(call, output, entry)
-        if _is_previous(output) and not is_same(output, argument):
+        if type(output) is dict and _is_previous(output) and not is_same(output, argument):
             return self.as_cas(call, to_scalar(output[PREVIOUS]))
-        match call:
-            case Write() if entry.f in _SWAPS:
-                return self.as_cas(call, to_scalar(output))
-            case CompareAndSet():
-                return _decode_cas(call, argument, output, entry)
-            case Write() if entry.f in DELETES:
-                return self._decode_delete(call, argument, output, entry)
-            case _:
-                return super(RegisterCodec, self).decode_answer(call, argument, output, entry)
+        if type(call) is CompareAndSet:
+            return _decode_cas(call, argument, output, entry)
+        if type(call) is Write and entry.f in _SWAPS:
+            return self.as_cas(call, to_scalar(output))
+        if type(call) is Write and entry.f in DELETES:
+            return self._decode_delete(call, argument, output, entry)
+        return ObjectCodec.decode_answer(self, call, argument, output, entry)
 
     def as_cas(self, call: Call, old: Scalar) -> Iterable[Decoded]:
         """Return the operation for an update that found the value ``old``."""
@@ -223,12 +232,11 @@ class RegisterCodec(ObjectCodec):
         return decoded_ok(call, old)
 
     def _decode_read(self, call: Read, output: Data, entry: HistoryEntry) -> Iterable[Decoded]:
-        has_versions = self.interpretations[0].has_versions
-        if has_versions and type(output) is list and None in output:
+        if type(output) is list and self.interpretations[0].has_versions and None in output:
             output = None  # An absent key may have a version, as in [0 nil].
 
         says_not_found = (entry.error if output is None else output) == _NOT_FOUND
-        if says_not_found and call.key not in self.keys_holding_not_found:
+        if says_not_found and call.key not in self.keys_holding_not_found():
             return decoded_ok(call, None)
         if output is None and not self.nil_is_absent:
             return (NIL_READ,)
@@ -281,6 +289,19 @@ class StringCodec(RegisterCodec):
         return super().as_cas(call, old)
 
 
+def _has_answering_write(entries: Sequence[HistoryEntry]) -> bool:
+    """Return whether some write ends with a value other than nothing, or than it began with."""
+    sent: dict[int, Data] = {}
+    for entry in entries:
+        if entry.f and entry.f not in _WRITES:
+            continue
+        if entry.type == "invoke":
+            sent[entry.process] = entry.value
+        elif entry.value != sent.get(entry.process) and not is_blank(entry.value, entry):
+            return True
+    return False
+
+
 def _says_more_than_done(argument: Data, output: Data, entry: HistoryEntry) -> bool:
     return bool(list(report_unused_answer(argument, output, entry)))
 
@@ -300,6 +321,8 @@ def _decode_cas(
     """Return a compare-and-set that ended "ok", which means "swapped" unless it answered false."""
     if output is False:
         return decoded_ok(call, UNREPORTED)
+    if output is True or output == argument:
+        return decoded_ok(call, call.expected)
     is_new_value = is_same(to_scalar(output), call.replacement)
     if _says_more_than_done(argument, output, entry) and not is_new_value:
         raise CodecError(

@@ -4,9 +4,9 @@ from __future__ import annotations
 
 import json
 from collections import Counter, defaultdict
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass, field, replace
-from functools import cached_property
+from functools import cached_property, partial
 from typing import Final, Self
 
 from hearsay.histories.calls.call import (
@@ -21,6 +21,7 @@ from hearsay.histories.calls.call import (
     Txn,
     Value,
     Write,
+    ok_with,
 )
 from hearsay.histories.formats.codec import (
     CodecError,
@@ -54,6 +55,7 @@ UNREPORTED_READS: Final = LeftOut(
 
 _WRITE_STEPS: Final = ("w", "write", "insert", "update", "delete", "init")
 _READ_STEPS: Final = ("r", "read", "rp")  # "rp" is a predicate read.
+_STEP_TYPES: Final = frozenset({list})
 _STEPS_WITH_ROWS: Final = ("rp", "init")
 """The steps whose value is a map from keys to values."""
 
@@ -174,22 +176,31 @@ class TxnCodec:
     def adapt_to(self, entries: Sequence[HistoryEntry]) -> Self:
         return replace(self, keys=KeyNames(), file=_FileIndex(entries))
 
-    def read(self, invocation: HistoryEntry, completion: HistoryEntry | None) -> Iterator[Decoded]:
+    def read(self, invocation: HistoryEntry, completion: HistoryEntry | None) -> Iterable[Decoded]:
         store, argument = _split_store(invocation)
         if invocation.f == "init" and isinstance(argument, dict) and self.has_only_registers:
             argument = [["w", self.file.row_key(key), value] for key, value in argument.items()]
             if completion is not None and completion.type == "ok":
                 setup = self._txn(store, self._parse_steps(argument, invocation), invocation)
-                return iter([InitialValues(setup)])
+                return (InitialValues(setup),)
             # An ``:init`` that did not end "ok" is an ordinary transaction of writes.
 
         if completion is None or completion.type != "ok":
             return self._read_unanswered(store, argument, invocation, completion)
-        _, output = _split_store(completion)
-        if output is None or is_status(output):
+        completed_store, output = _split_store(completion)
+        if type(output) is not list and (output is None or is_status(output)):
             txn = self._txn(store, self._parse_steps(argument, invocation), invocation)
             return _with_status(txn, output)
-        return self._read_answered(store, argument, invocation, completion)
+
+        # The completion repeats the steps, with the results of the reads.
+        if completed_store is None:
+            completed_store = store
+        steps = self._parse_steps(output, completion)
+        answered = self._answered(completed_store, steps, completion)
+        without_results = [["r", step[1], None] if step[0] == "r" else step for step in steps]
+        if argument is None or (argument == without_results and store is completed_store):
+            return (answered,)
+        return answered, *self._compare_steps(invocation, completion)
 
     def _read_unanswered(
         self, store: Data, argument: Data, invocation: HistoryEntry, completion: HistoryEntry | None
@@ -202,44 +213,45 @@ class TxnCodec:
         else:
             yield DecodedOp(txn, outcome)
 
-    def _read_answered(
-        self, store: Data, argument: Data, invocation: HistoryEntry, completion: HistoryEntry
+    def _answered(self, store: Data, steps: list[list[Data]], entry: HistoryEntry) -> DecodedOp:
+        """Return the operation for the steps of a completion."""
+        if "write" in self.writes:
+            steps = [part for step in steps for part in _with_implied_read(step)]
+        txn = self._txn(store, steps, entry)
+        answers = [
+            self._rows(store, step, entry) if step[0] == "rp" else self._read_value(step, entry)
+            for step in steps
+            if step[0] in _READ_STEPS
+        ]
+        return DecodedOp(txn, ok_with(tuple(answers)))
+
+    def _compare_steps(
+        self, invocation: HistoryEntry, completion: HistoryEntry
     ) -> Iterator[Decoded]:
-        """Read a transaction whose completion repeats its steps, with the results of the reads."""
+        """Report what an invocation says beyond its completion.
+
+        Raises:
+            CodecError: The completion differs in more than the places where the invocation has nil.
+        """
+        store, argument = _split_store(invocation)
         completed_store, output = _split_store(completion)
-        if completed_store is None:
-            completed_store = store
-        invoked_steps = [] if argument is None else self._parse_steps(argument, invocation)
+        invoked_steps = self._parse_steps(argument, invocation)
         completed_steps = self._parse_steps(output, completion)
         if any(map(_may_do_nothing, invoked_steps)):
             invoked_steps = _effective_steps(invoked_steps, completed_steps)
 
-        # The completion may differ from the invocation only where that has nil.
-        invoked = None if argument is None else self._txn(store, invoked_steps, invocation)
-        txn = self._txn(completed_store, completed_steps, completion)
-        if invoked is not None and txn != invoked:
-            only_fills_in = txn.key == invoked.key and fills_in(output, argument)
-            if not only_fills_in:
-                problem = "the completion and the invocation have different steps"
-                raise CodecError(problem, completion)
+        invoked = self._txn(store, invoked_steps, invocation)
+        if completed_store is None:
+            completed_store = store
+        completed = self._txn(completed_store, completed_steps, completion)
+        if completed != invoked and not (
+            completed.key == invoked.key and fills_in(output, argument)
+        ):
+            raise CodecError("the completion and the invocation have different steps", completion)
 
-        all_steps = [part for step in completed_steps for part in _with_implied_read(step)]
-        if len(all_steps) > len(completed_steps):
-            txn = self._txn(completed_store, all_steps, completion)
-        yield DecodedOp(txn, Ok(*self._answers(completed_store, all_steps, completion)))
-
-        for step, completed in zip(invoked_steps, completed_steps, strict=False):
-            if step[0] in _READ_STEPS and _has_stray_argument(step, completed):
+        for step, completed_step in zip(invoked_steps, completed_steps, strict=False):
+            if step[0] in _READ_STEPS and _has_stray_argument(step, completed_step):
                 yield from report_unused_argument(step[2], invocation)
-
-    def _answers(self, store: Data, steps: list[list[Data]], entry: HistoryEntry) -> list[Value]:
-        answers = []
-        for step in steps:
-            if step[0] == "rp":
-                answers.append(self._rows(store, step, entry))
-            elif step[0] in _READ_STEPS:
-                answers.append(self._read_value(step, entry))
-        return answers
 
     def _unknown_sql(
         self, store: Data, steps: list[list[Data]], outcome: Indeterminate, entry: HistoryEntry
@@ -274,8 +286,25 @@ class TxnCodec:
         yield from (DecodedOp(self._txn(store, [step], entry), outcome) for step in uncertain)
 
     def _txn(self, store: Data, steps: list[list[Data]], entry: HistoryEntry) -> Txn:
-        micro = tuple(self._to_micro_op(store, step, entry) for step in steps)
-        return Txn(DEFAULT_STORE if store is None else self.keys.of(store), micro)
+        name = self.keys.of if store is None else partial(self._name, store)
+        micro: list[MicroOp] = []
+        for step in steps:
+            match step:
+                case ["r" | "read", key, _] | ["r" | "read", key]:
+                    micro.append(Read(name(key)))
+                case ["append", key, element] if "append" in self.writes:
+                    micro.append(Append(name(key), to_scalar(element)))
+                case ["w" | "write" | "insert" | "update", key, value] if "write" in self.writes:
+                    micro.append(Write(name(key), to_scalar(value)))
+                case ["delete", key] | ["delete", key, None] if "write" in self.writes:
+                    micro.append(Write(name(key), None))
+                case ["rp", predicate] | ["rp", predicate, _] if self.has_only_registers:
+                    micro.append(_scan(store, predicate))
+                case _:
+                    known = " or ".join(_STEP_SYNTAX[write] for write in ("read", *self.writes))
+                    problem = f"{to_edn(step)[:60]} is not a possible step; use {known}"
+                    raise CodecError(problem, entry)
+        return Txn(DEFAULT_STORE if store is None else self.keys.of(store), tuple(micro))
 
     def _read_value(self, step: list[Data], entry: HistoryEntry) -> Value:
         """Return what a read saw: the elements of a list, or the one value of a register."""
@@ -298,13 +327,13 @@ class TxnCodec:
         return self.keys.of(key if store is None else [store, key])
 
     def _parse_steps(self, value: Data, entry: HistoryEntry) -> list[list[Data]]:
+        if isinstance(value, list) and _STEP_TYPES.issuperset(map(type, value)):
+            return value  # type: ignore[return-value]  # Each item is a list.
         match value:
             case [key, [None, element]] if entry.f == "insert":
                 return self._insertion(key, "b", element)
             case [key, [element, None]] if entry.f == "insert":
                 return self._insertion(key, "a", element)
-            case list() as steps if all(isinstance(step, list) for step in steps):
-                return steps
             case _:
                 raise CodecError("a transaction needs steps like [[f key value] ...]", entry)
 
@@ -316,22 +345,6 @@ class TxnCodec:
         """
         cells: list[list[Data]] = [["r", f"{to_text(key)}.{name}"] for name in ("a", "b")]
         return [*cells, [self.writes[0], f"{to_text(key)}.{cell}", element]]
-
-    def _to_micro_op(self, store: Data, step: list[Data], entry: HistoryEntry) -> MicroOp:
-        match step:
-            case ["r" | "read", key] | ["r" | "read", key, _]:
-                return Read(self._name(store, key))
-            case ["append", key, element] if "append" in self.writes:
-                return Append(self._name(store, key), to_scalar(element))
-            case ["w" | "write" | "insert" | "update", key, value] if "write" in self.writes:
-                return Write(self._name(store, key), to_scalar(value))
-            case ["delete", key] | ["delete", key, None] if "write" in self.writes:
-                return Write(self._name(store, key), None)
-            case ["rp", predicate] | ["rp", predicate, _] if self.has_only_registers:
-                return _scan(store, predicate)
-            case _:
-                known = " or ".join(_STEP_SYNTAX[write] for write in ("read", *self.writes))
-                raise CodecError(f"{to_edn(step)[:60]} is not a possible step; use {known}", entry)
 
 
 def _has_stray_argument(invoked_read: list[Data], completed_read: list[Data]) -> bool:
@@ -374,7 +387,7 @@ def _scan(store: Data, predicate: Data) -> Scan:
 
 def _with_implied_read(step: list[Data]) -> tuple[list[Data], ...]:
     """Return the steps that a completed step stands for: an insert also found its key absent."""
-    return (["r", step[1], None], step) if step[0] == "insert" else (step,)
+    return (["r", step[1], None], step) if len(step) > 1 and step[0] == "insert" else (step,)
 
 
 def _writes_of(txn: Txn) -> tuple[MicroOp, ...]:
@@ -410,6 +423,8 @@ def _raw_steps(entry: HistoryEntry) -> Iterator[tuple[Data, Data, Data]]:
 def _split_store(entry: HistoryEntry) -> tuple[Data, Data]:
     """Return the store of a transaction (``None`` if it names none), and its steps."""
     match entry.value:
+        case [_] | [_, _, _, *_] | [[str(), *_], [str(), *_]]:  # Nearly always, these are steps.
+            return entry.key, entry.value
         case [store, [] | [list(), *_] | dict() as steps]:  # [3 [[:r x nil]]]
             return store, steps
         case [int() | str() as store, None | bool() as answer]:  # [3 true]: the store and a status

@@ -22,16 +22,20 @@ class WriteAttempt(NamedTuple):
 
     Attributes:
         number: The entry number of its invocation.
+        began: The position of its invocation among all entries, in order of time.
         sent: The value in its invocation.
         answer: The value in its completion, if that says more than "done"; otherwise ``None``.
         completion: Its ``:ok`` entry; ``None`` if the outcome is unknown.
+        ended: The position of that entry.
     """
 
     number: int
+    began: int
     key: str
     sent: Data
     answer: Data = None
     completion: HistoryEntry | None = None
+    ended: int = 0
 
     @property
     def is_filled_in(self) -> bool:
@@ -42,9 +46,9 @@ class WriteAttempt(NamedTuple):
 
 
 class ObservedValue(NamedTuple):
-    """A value that a register held by the time of the entry ``number``."""
+    """A value that a register held by the time of the entry at ``position``."""
 
-    number: int
+    position: int
     key: str
     value: Data
 
@@ -92,14 +96,14 @@ def rank_interpretations(
 
 def writes_return_old_values(writes: Sequence[WriteAttempt]) -> bool:
     """Return whether most answers of ``writes`` are values that other writes have sent before."""
-    first_sent = {_lookup_key(write.key, write.sent): write.number for write in reversed(writes)}
+    first_sent = {_lookup_key(write.key, write.sent): write.began for write in reversed(writes)}
     answer_count = old_count = 0
     for write in writes:
         if write.completion is None or write.answer is None or write.is_filled_in:
             continue
         answer_count += 1
         sent_at = first_sent.get(_lookup_key(write.key, write.answer))
-        if sent_at is not None and sent_at < write.completion.number:
+        if sent_at is not None and sent_at < write.ended:
             old_count += 1
     return 2 * old_count > answer_count
 
@@ -180,7 +184,7 @@ def _infer_indeterminate_writes(
             continue
         explained.add(_lookup_key(read.key, read.value))
         for write in unanswered.get(read.key, ()):
-            is_available = write.number not in stored and write.number < read.number
+            is_available = write.number not in stored and write.began < read.position
             if is_available and could_have_stored(read.value, write.sent):
                 stored[write.number] = read.value
                 break

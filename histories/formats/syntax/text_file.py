@@ -6,17 +6,18 @@ import gzip
 import zlib
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
+from io import BytesIO, TextIOWrapper
 from pathlib import Path
 from typing import IO, Final, TypeAlias, cast
 
 from msgspec import Struct
 
 from hearsay.base.files import open_input
-from hearsay.base.saved_text import Location, NotText, decode_blocks
+from hearsay.base.saved_text import ENCODING, Location, NotText, decode_blocks
 from hearsay.histories.errors import MalformedHistory, UnreadableHistory
 
-BLOCK_BYTES: Final = 2**20
-"""The number of bytes that are read at a time."""
+BLOCK_BYTES: Final = 2**17
+"""The bytes that are read at a time; so few that the work on them stays in the CPU's cache."""
 
 VALUE_CHARS_MAX: Final = 2**24
 """The most characters that a line or an entry may have, so that no file can fill the memory."""
@@ -98,14 +99,15 @@ class TextFile(Struct, frozen=True):
         """
         try:
             with self._open() as (_, stream):
-                return stream.read(size_bytes).decode("utf-8", "replace").removeprefix("\ufeff")
+                text = TextIOWrapper(BytesIO(stream.read(size_bytes)), ENCODING, errors="replace")
+                return text.read()
         except OSError as error:
             raise self._unreadable(error) from error
         except EOFError, zlib.error:
             return ""
 
     def blocks(self, progress: Progress = lambda _: None) -> Iterator[str]:
-        """Yield the whole text, about a megabyte at a time.
+        """Yield the whole text, one block at a time.
 
         Raises:
             UnreadableHistory: The file cannot be opened or read.
@@ -139,13 +141,17 @@ class TextFile(Struct, frozen=True):
         """Yield the text line by line.  Raises the same errors as ``blocks``."""
         rest, number = "", 1
         for piece in self.blocks(progress):
-            *lines, rest = (rest + piece).split("\n")
-            yield from lines
-            number += len(lines)
+            first, *others = piece.split("\n")
+            rest += first
             if len(rest) > VALUE_CHARS_MAX:
                 raise self.error_at(
                     f"the line is longer than {VALUE_CHARS_MAX:,} characters", Location(number, 1)
                 )
+            if others:
+                yield rest
+                yield from others[:-1]
+                rest = others[-1]
+                number += len(others)
         if rest:
             yield rest
 

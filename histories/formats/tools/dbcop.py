@@ -14,8 +14,7 @@ from collections.abc import Iterable, Iterator
 from typing import Final
 
 from hearsay.histories.formats.codecs.base import to_edn
-from hearsay.histories.formats.entry import Data, HistoryEntry
-from hearsay.histories.formats.tools.jepsen import MalformedRecord
+from hearsay.histories.formats.entry import Data, HistoryEntry, MalformedRecord
 from hearsay.histories.formats.tools.plume import Transaction, completion_entries
 
 _METADATA_FIELDS: Final = frozenset({"params", "info", "start", "end"})

@@ -12,9 +12,10 @@ The writer gives an operation the field ``:hearsay`` only if reading it back wou
 
 from __future__ import annotations
 
+import json
 import zlib
 from collections import Counter
-from collections.abc import Iterable, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import replace
 from functools import partial
 from typing import Any, Final, NamedTuple, cast
@@ -38,9 +39,9 @@ from hearsay.histories.formats.codec import (
     unknown_field,
 )
 from hearsay.histories.formats.codecs.base import to_edn, to_text
-from hearsay.histories.formats.entry import Data, HistoryEntry, calls_of
+from hearsay.histories.formats.entry import Data, HistoryEntry, MalformedRecord, calls_of
 from hearsay.histories.formats.syntax.edn import parse_values
-from hearsay.histories.formats.tools.jepsen import JepsenReader, MalformedRecord
+from hearsay.histories.formats.tools.jepsen import transcript_of
 from hearsay.histories.formats.tools.jepsen_writer import NEMESIS, Line, Rank, lines_of
 from hearsay.histories.history import History
 from hearsay.histories.op import Op, ProcessId, replace_fields
@@ -87,7 +88,7 @@ def _hearsay_fields(lines: Sequence[Line], codec: Codec) -> dict[int, str]:
 
     Return the field ``:hearsay`` for each of those, by the index of the line of its completion.
     """
-    entries = list(JepsenReader({}).entries(_reparse(lines)))
+    entries = transcript_of(_reparse(lines), renames={}).entries
     adapted = codec.adapt_to(entries)
     fields: dict[int, str] = {}
     for invocation, completion in _pair_entries(entries):
@@ -110,7 +111,10 @@ def parse_header(line: str) -> JournalHeader | None:
 
 
 def parse_events(
-    maps: Iterable[tuple[int, Data]], codec: Codec, jepsen: JepsenReader, left_out: Counter[str]
+    maps: Iterable[tuple[int, Data]],
+    codec: Codec,
+    renames: Mapping[str, str],
+    left_out: Counter[str],
 ) -> dict[int, Event]:
     """Return the journal in the records of an export, in order, by the index of the record.
 
@@ -118,11 +122,13 @@ def parse_events(
         MalformedRecord, CodecError: A record is malformed, or does not fit the codec.
     """
     records = dict(maps)
-    entries = list(jepsen.entries((at, _strip_hearsay_field(raw)) for at, raw in records.items()))
+    stripped = ((at, _strip_hearsay_field(raw)) for at, raw in records.items())
+    transcript = transcript_of(stripped, renames)
+    entries = transcript.entries
     adapted = codec.adapt_to(entries)
 
     # The nemesis's entries carry all events but the calls.
-    carriers = [entry for entry in jepsen.nemesis if entry.f == _HEARSAY_FIELD]
+    carriers = [entry for entry in transcript.nemesis if entry.f == _HEARSAY_FIELD]
     version = formats.JOURNAL.version
     if carriers:  # The first one has the journal's header.
         version = _journal_version(carriers[0].value, carriers[0].number)
@@ -214,7 +220,9 @@ def _decode_entries(
 
 def _checksum(invocation: HistoryEntry, completion: HistoryEntry) -> int:
     """Return a number that changes if somebody edits the call or its answer."""
-    return zlib.crc32(to_edn([invocation.value, completion.type, completion.value]).encode())
+    # Stored exports have the checksum of a text in ASCII.
+    text = to_edn([invocation.value, completion.type, completion.value], quote=json.dumps)
+    return zlib.crc32(text.encode())
 
 
 def _line_of(event: Event) -> Line:

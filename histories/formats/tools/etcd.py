@@ -21,8 +21,7 @@ from typing import Any, Final, Literal, NamedTuple, TypeAlias
 import msgspec
 from msgspec import Struct, field
 
-from hearsay.histories.formats.entry import Data, HistoryEntry
-from hearsay.histories.formats.tools.jepsen import MalformedRecord, assign_process_ids
+from hearsay.histories.formats.entry import Data, HistoryEntry, MalformedRecord, assign_process_ids
 
 _Steps: TypeAlias = "list[Data]"
 _COMPARISON_WITHOUT_VALUE: Final = "comparisons that show no value"
@@ -198,7 +197,8 @@ def entries_of(records: Iterable[Data], left_out: Counter[str]) -> list[HistoryE
                 invocation,
                 msgspec.structs.replace(invocation, type=kind, time=completed_ns, error=error),
             )
-    return assign_process_ids(entries)
+    assign_process_ids(entries)
+    return entries
 
 
 def _operation(record: tuple[int, Data]) -> tuple[int, _Operation]:

@@ -8,147 +8,165 @@ The maps are EDN or JSON:
 
 from __future__ import annotations
 
-import re
-from collections.abc import Iterable, Iterator, Mapping
-from typing import Final
-
-from msgspec import Struct, field
-from msgspec.structs import replace
+from collections.abc import Iterable, Mapping
+from typing import Any, Final
 
 from hearsay.histories.formats.codecs.base import to_text
-from hearsay.histories.formats.entry import PROCESS_MAX, Data, HistoryEntry
+from hearsay.histories.formats.entry import (
+    PROCESS_MAX,
+    ClientNumbers,
+    Data,
+    HistoryEntry,
+    MalformedRecord,
+    assign_process_ids,
+    function_named,
+)
+from hearsay.histories.formats.fields import Layout, layout_of, plain_name, type_named
+from hearsay.histories.formats.transcript import NO_PROCESS_NOTE, Transcript
 
 NEMESIS: Final = "nemesis"
-TYPES: Final = ("invoke", "ok", "fail", "info")
-NO_PROCESS_NOTE: Final = "Entries without a process are read as calls of one client each."
+
+_USUAL_ROLES: Final = ("process", "type", "f", "value", "time", "index")
+ENTRY_ROLES: Final = (*_USUAL_ROLES, "key", "error", "node", "exception", "final", "result")
+_USUAL_FIELDS: Final = frozenset(_USUAL_ROLES)
+_JEPSENS_FIELDS: Final = _USUAL_FIELDS | {"key", "error", "node", "exception"}
+"""A record with only these names needs no translation."""
+_IGNORED: Final = frozenset({"op-index", "debug", "client"})
+"""Jepsen and its tests add these fields without changing what an entry means."""
 
 
-class MalformedRecord(Exception):
-    """A record in a history file is not valid.  ``field`` names the bad field, or is ""."""
+def transcript_of(maps: Iterable[tuple[int, Data]], renames: Mapping[str, str]) -> Transcript:
+    """Convert the consecutive records of a file, each with its index.
 
-    def __init__(self, problem: str, number: int, field: str = "") -> None:
-        super().__init__(problem)
-        self.problem = problem
-        self.number = number
-        self.field = field
-
-
-class JepsenReader(Struct):
-    """A reader that converts the records of a Jepsen history to ``HistoryEntry`` objects.
-
-    Attributes:
+    Args:
+        maps: The records.
         renames: Maps function names in the file to the names to use instead.
-        clients: A temporary, negative process number for each client that has only a name. The
-            function ``assign_process_ids`` assigns real ones once the whole file is read.
-        nemesis: The entries of the nemesis that were read so far.
-        pending_anonymous: The invocations without a process that have no completion yet, by their
-            index.
-        notes: Sentences about how the entries were read.
+
+    Raises:
+        MalformedRecord: A map is not what Jepsen writes.
     """
+    entries: list[HistoryEntry] = []
+    nemesis: list[HistoryEntry] = []
+    clients = _Clients()
+    # The meaning of each spelling. These also let all entries share one copy of each text.
+    types: dict[Any, str] = {}
+    functions: dict[Any, str] = {}
 
-    renames: Mapping[str, str]
-    clients: dict[str, int] = field(default_factory=dict)
-    nemesis: list[HistoryEntry] = field(default_factory=list)
-    pending_anonymous: dict[int, Mapping[Data, Data]] = field(default_factory=dict)
-    notes: set[str] = field(default_factory=set)
+    # This loop runs for every line of a file, so it calls no helper for an ordinary entry.
+    record: Any
+    for number, record in maps:
+        is_usual = type(record) is dict and _USUAL_FIELDS.issuperset(record)
+        fields, layout = record, None
+        if not (is_usual or (type(record) is dict and _JEPSENS_FIELDS.issuperset(record))):
+            layout = layout_of(record, ENTRY_ROLES, number)
+            fields = layout.by_role(record)
 
-    def entries(self, maps: Iterable[tuple[int, Data]]) -> Iterator[HistoryEntry]:
-        """Yield the entries of clients; collect those of the nemesis in ``self.nemesis``.
+        process = fields.get("process")
+        if type(process) is not int or not 0 <= process <= PROCESS_MAX:
+            if isinstance(process, str) and plain_name(process) == NEMESIS:
+                nemesis.append(_nemesis_entry(number, fields))
+                continue
+            process = clients.number_of(fields, number)
+        try:
+            kind, f = types[fields["type"]], functions[fields.get("f")]
+        except KeyError, TypeError:
+            kind, f = _type_of(fields, number), function_named(fields.get("f"), renames, number)
+            types[fields["type"]], functions[fields.get("f")] = kind, f
 
-        Args:
-            maps: Consecutive records of the file, each with its index.
+        entry = HistoryEntry(
+            number, process, kind, f, fields.get("value"), fields.get("time"), fields.get("index")
+        )
+        if not is_usual:
+            _add_details(entry, fields)
+        if layout is not None:
+            _add_unknown_fields(entry, record, layout)
+        entries.append(entry)
 
-        Raises:
-            MalformedRecord: A map is not what Jepsen writes.
-        """
-        # This loop runs for every line of a file, so it calls no helper for an ordinary entry.
-        renames = self.renames
-        for number, entry in maps:
-            if not isinstance(entry, dict):
-                raise MalformedRecord(
-                    f"{to_text(entry)[:60] or 'nil'!r} is not an entry of a history", number
-                )
+    if clients.named:
+        assign_process_ids(entries)
+    return Transcript(entries, nemesis, notes=(NO_PROCESS_NOTE,) if clients.has_anonymous else ())
 
-            get = entry.get
-            process, kind, f, time, key = map(get, _FIELDS)
-            if type(process) is not int or not 0 <= process <= PROCESS_MAX:
-                if process == NEMESIS:
-                    self.nemesis.append(_nemesis_entry(number, entry))
-                    continue
-                process = self._process_id(entry, number)
-            if kind not in TYPES:
-                problem = f"{to_text(kind)[:60]!r} is not one of {', '.join(TYPES)}"
-                raise MalformedRecord(
-                    "the entry has no type" if kind is None else problem, number, "type"
-                )
-            if f is not None and type(f) is not str:
-                raise MalformedRecord("must be the name of a call, such as read", number, "f")
 
-            unknown = None if _KNOWN_FIELDS.issuperset(entry) else _unknown_fields(entry)
-            yield HistoryEntry(
-                number=number,
-                process=process,
-                type=kind,
-                f=renames.get(f, f) if f else "",
-                value=get("value"),
-                key=key,
-                error=to_text(entry["error"]) if "error" in entry else "",
-                time=time,
-                node=to_text(entry["node"]) if "node" in entry else "",
-                final=get("final?") is True or get("final-read?") is True,
-                unknown_fields=tuple(unknown) if unknown else (),
-                record=entry if unknown else None,
-                extra=unknown,
-            )
+def _type_of(fields: Mapping[str, Data], number: int) -> str:
+    word = fields.get("type")
+    if word is None:
+        raise MalformedRecord("the entry has no type: invoke, ok, fail or info", number, "type")
+    if (kind := type_named(word)) is None:
+        problem = f"{to_text(word)[:60]!r} is not one of invoke, ok, fail, info"
+        raise MalformedRecord(problem, number, "type")
+    return kind
 
-    def _process_id(self, entry: Mapping[Data, Data], number: int) -> int:
-        """Return a process number for an entry whose ``process`` is not a plain integer.
 
-        The client may have a name, or no identifier at all.
-        """
-        name = entry.get("process", entry.get("client"))
-        match name:
-            case bool() | float() | list() | dict():
-                raise MalformedRecord("is neither a whole number nor a name", number, "process")
-            case int() if 0 <= name <= PROCESS_MAX:
-                return name
-            case str() if _DIGITS.fullmatch(name) and int(name) <= PROCESS_MAX:
-                return int(name)
-            case None:
-                self.notes.add(NO_PROCESS_NOTE)
-                # The call gets a client of its own, with a name that no file can contain.
-                name = f"\0{self._match_invocation(entry, number)}"
-            case _:
-                pass
-        return self.clients.setdefault(str(name), -1 - len(self.clients))
+def _add_details(entry: HistoryEntry, fields: Mapping[str, Data]) -> None:
+    entry.key = fields.get("key")
+    if (error := fields.get("error")) is not None:
+        entry.error = error if type(error) is str else to_text(error)
+    if (node := fields.get("node")) is not None:
+        entry.node = node if type(node) is str else to_text(node)
+    if fields.get("final") is True:
+        entry.final = True
 
-    def _match_invocation(self, entry: Mapping[Data, Data], number: int) -> int:
+
+def _add_unknown_fields(entry: HistoryEntry, record: Mapping[Any, Data], layout: Layout) -> None:
+    unknown = {str(name): record[name] for name in layout.unknown if name not in _IGNORED}
+    entry.record = record
+    entry.missing = layout.missing
+
+    # Jepsen puts an answer into the value. A ``result`` is one only if the value has nothing.
+    if (result := layout.names.get("result")) is not None:
+        if entry.type == "ok" and entry.value is None:
+            entry.value = record[result]
+            entry.is_return_value = True
+            entry.missing -= {"value"}
+        else:
+            unknown[str(result)] = record[result]
+    if unknown:
+        entry.unknown_fields = tuple(unknown)
+        entry.extra = unknown
+
+
+class _Clients(ClientNumbers):
+    """Numbers the clients, and finds out which call an entry without a process belongs to."""
+
+    def __init__(self) -> None:
+        super().__init__()
+        self.has_anonymous = False
+        self._pending: dict[int, Mapping[str, Data]] = {}
+        """The invocations without a process that have no completion yet, by their index."""
+
+    def number_of(self, fields: Mapping[str, Data], number: int) -> int:
+        if (name := fields.get("process")) is not None:
+            return self.of_name(name, number)
+        self.has_anonymous = True
+        return self.of_lone_call(self._match_invocation(fields, number))
+
+    def _match_invocation(self, entry: Mapping[str, Data], number: int) -> int:
         """Return the index of the entry that began the call of an entry without a process.
 
         Raises:
             MalformedRecord: The entry is a completion, and several calls in progress fit it.
         """
-        if entry.get("type") == "invoke":
-            self.pending_anonymous[number] = entry
+        if _type_of(entry, number) == "invoke":
+            self._pending[number] = entry
             return number
 
-        candidates = list(self.pending_anonymous)
+        candidates = list(self._pending)
         if len(candidates) > 1:
-            candidates = [at for at in candidates if _completes(entry, self.pending_anonymous[at])]
-        if self.pending_anonymous and len(candidates) != 1:
-            problem = (
-                f"the entry has no process, and {len(self.pending_anonymous)} calls are in progress"
-            )
+            candidates = [at for at in candidates if _completes(entry, self._pending[at])]
+        if self._pending and len(candidates) != 1:
             raise MalformedRecord(
-                f"{problem}: it is not clear which one it completes", number, "process"
+                f"the entry has no process, and {len(self._pending)} calls are in progress:"
+                " it is not clear which one it completes; name each client in a field 'process'",
+                number,
+                "process",
             )
         if not candidates:
             return number
-        del self.pending_anonymous[candidates[0]]
+        del self._pending[candidates[0]]
         return candidates[0]
 
 
-def _completes(completion: Mapping[Data, Data], invocation: Mapping[Data, Data]) -> bool:
+def _completes(completion: Mapping[str, Data], invocation: Mapping[str, Data]) -> bool:
     """Return whether ``completion`` may belong to ``invocation``."""
     return all(
         completion.get(name) is None or _fills_in(completion[name], invocation.get(name))
@@ -165,41 +183,14 @@ def _fills_in(completion: Data, invocation: Data) -> bool:
     return invocation is None or completion == invocation
 
 
-def _nemesis_entry(number: int, entry: Mapping[Data, Data]) -> HistoryEntry:
+def _nemesis_entry(number: int, fields: Mapping[str, Data]) -> HistoryEntry:
     """Convert a nemesis record to an entry.  It is not validated: no verdict depends on it."""
     return HistoryEntry(
         number=number,
         process=-1,
         type="info",
-        f=to_text(entry.get("f")),
-        value=entry.get("value"),
-        error=to_text(entry.get("error")),
-        time=entry.get("time"),
+        f=to_text(fields.get("f")),
+        value=fields.get("value"),
+        error=to_text(fields.get("error")),
+        time=fields.get("time"),
     )
-
-
-_DIGITS: Final = re.compile(r"[0-9]{1,19}")
-_FIELDS: Final = ("process", "type", "f", "time", "key")
-_KNOWN_FIELDS: Final = frozenset({*_FIELDS, "value", "error", "client", "node"}).union(
-    ("final?", "final-read?", "index", "op-index", "exception", "debug")
-)
-"""The fields that are used, or that Jepsen adds without changing what an entry means."""
-
-
-def _unknown_fields(entry: Mapping[Data, Data]) -> dict[str, Data]:
-    return {str(name): value for name, value in entry.items() if name not in _KNOWN_FIELDS}
-
-
-def assign_process_ids(entries: list[HistoryEntry]) -> list[HistoryEntry]:
-    """Give an unused process number to each client that has a name instead of a number.
-
-    In ``entries``, such clients have temporary negative numbers (see ``JepsenReader.clients``).
-    """
-    if min((entry.process for entry in entries), default=0) >= 0:
-        return entries
-    # The temporary numbers -1, -2 ... become ``first_free``, ``first_free`` + 1 ...
-    first_free = max(max(entry.process for entry in entries) + 1, 0)
-    return [
-        entry if entry.process >= 0 else replace(entry, process=first_free - 1 - entry.process)
-        for entry in entries
-    ]

@@ -30,13 +30,17 @@ from hearsay.histories.formats.syntax.text_file import Progress, TextFile
 from hearsay.histories.formats.syntax.timestamps import parse_date
 from hearsay.histories.formats.tools.jepsen import NEMESIS
 
-_LOG_PREFIX: Final = r"\s*(?P<head>.*?\bjepsen\.(?:util|print)\b[\s:-]*)"
-_ENTRY: Final = (
-    r"(?P<process>:?[\w.-]{1,4000})[\t ]+:(?P<type>invoke|ok|fail|info)[\t ]+"
-    r"(?P<f>:\S+|nil)(?:[\t ]+(?P<value>[^\t]*)(?:\t(?P<error>.*))?)?\s*"
+_LOG_PREFIX: Final = r"\s*+(?P<head>.{0,1000}?\bjepsen\.(?:util|print)\b[\s:-]{0,100})"
+_ENTRY_START: Final = (
+    r"(?P<process>:?[\w.-]{1,4000}+)[\t ]++:(?P<type>(?i:invoke|ok|fail|info))[\t ]++"
 )
+_ENTRY: Final = (
+    _ENTRY_START + r"(?P<f>:\S++|nil)(?:[\t ]++(?P<value>[^\t]*+)(?:\t(?P<error>.*))?)?\s*"
+)
+_PORCUPINES_PREFIX: Final = re.compile(r"INFO\s+jepsen\.util - ")
+_LOGGERS_PREFIX: Final = re.compile(r"(?:[A-Z]{4,5}|\d{4}-\d\d-\d\d)\b.*\bjepsen\.\w")
 _TIMESTAMP: Final = re.compile(r"\d{4}-\d\d-\d\d[ T]\d\d:\d\d:\d\d[,.]\d+")
-_BROKEN_ENTRY: Final = re.compile(r"\s*:?[\w.-]+\t:\w+\t")
+_BROKEN_ENTRY: Final = re.compile(r"\s*+:?[\w.-]++\t:\w++\t")
 _BROKEN_LOG_ENTRY: Final = re.compile(_LOG_PREFIX + _BROKEN_ENTRY.pattern)
 _BATCH_LINES: Final = 4096
 """The values of this many lines are parsed at once, which is faster than one by one; a guess."""
@@ -102,13 +106,17 @@ class LogFile(Struct, frozen=True):
 
     @property
     def _pattern(self) -> re.Pattern[str]:
-        return re.compile((_LOG_PREFIX if self.has_prefix else r"\s*") + _ENTRY)
+        return re.compile((_LOG_PREFIX if self.has_prefix else r"\s*+") + _ENTRY)
+
+    @property
+    def _broken_entry(self) -> re.Pattern[str]:
+        return _BROKEN_LOG_ENTRY if self.has_prefix else _BROKEN_ENTRY
 
     def _entries(self, progress: Progress) -> Iterator[tuple[int, re.Match[str]]]:
         """Yield the index and the fields of each line that is an entry.
 
-        Jepsen prints errors as they are, with their line breaks. Any other line that is not blank
-        raises ``MalformedHistory``, unless ``self.has_other_lines``.
+        Jepsen prints errors as they are, with their line breaks. A line that only resembles an
+        entry raises ``MalformedHistory``, and so does any other unless ``self.has_other_lines``.
         """
         pattern = self._pattern
         may_be_in_error_text = False
@@ -116,11 +124,9 @@ class LogFile(Struct, frozen=True):
             if parts := pattern.fullmatch(line):
                 may_be_in_error_text = parts["error"] is not None or _is_nemesis(parts)
                 yield number, parts
-            elif self.has_other_lines and _BROKEN_LOG_ENTRY.match(line):
-                self.left_out["lines that only resemble entries"] += 1
-            elif self.has_other_lines or not line.strip():
+            elif not line.strip() or (self.has_other_lines and not _BROKEN_LOG_ENTRY.match(line)):
                 continue
-            elif may_be_in_error_text and not _BROKEN_ENTRY.match(line):
+            elif may_be_in_error_text and not self._broken_entry.match(line):
                 self.left_out["lines after the first line of an error"] += 1
             else:
                 raise self.source.error_at(
@@ -153,11 +159,20 @@ class LogFile(Struct, frozen=True):
         raise AssertionError("these lines' EDN values parse one by one, but not when joined")
 
 
+def format_of_log(first_line: str) -> str | None:
+    """Return the format of a file that begins with this line; ``None`` if it is no log."""
+    if _PORCUPINES_PREFIX.match(first_line):
+        return "porcupine-log"
+    if _LOGGERS_PREFIX.match(first_line):
+        return "jepsen-log"
+    return "jepsen-text" if re.match(_ENTRY_START, first_line) else None
+
+
 def has_logged_entries(source: TextFile) -> bool:
     """Return whether any line of the file is an entry as Jepsen's logger prints it."""
     pattern = re.compile(_LOG_PREFIX + _ENTRY)
     candidates = (line for line in source.lines() if "jepsen" in line)
-    with suppress(MalformedHistory):  # Such a file is no text.
+    with suppress(MalformedHistory):  # Such a file is no text, or has too long a line.
         return any(pattern.fullmatch(without_escapes(line)) for line in candidates)
     return False
 
@@ -174,4 +189,4 @@ def _error(parts: re.Match[str], items: list[Data]) -> Data:
     """
     if parts["error"]:
         return parts["error"]
-    return items[-1] if items and parts["type"] in {"fail", "info"} else None
+    return items[-1] if items and parts["type"].lower() in {"fail", "info"} else None

@@ -13,8 +13,7 @@ import re
 from collections.abc import Iterable, Sequence
 from typing import Final, NamedTuple
 
-from hearsay.histories.formats.entry import Data, HistoryEntry
-from hearsay.histories.formats.tools.jepsen import MalformedRecord
+from hearsay.histories.formats.entry import Data, HistoryEntry, MalformedRecord
 
 _STEP: Final = re.compile(
     r"\s*([rw])\(\s*(\d{1,18})\s*,\s*(\d{1,18})\s*,\s*(\d{1,18})\s*,\s*(-?\d{1,18})\s*\)\s*"
@@ -35,6 +34,11 @@ class Transaction(NamedTuple):
     id: str = ""
 
 
+def is_step(line: str) -> bool:
+    """Return whether a line begins like a step."""
+    return re.match(r"\s*[rw]\(\s*\d+\s*,", line, re.IGNORECASE) is not None
+
+
 def entries_of(lines: Iterable[str]) -> list[HistoryEntry]:
     """Group the lines by transaction, and return one completion entry for each transaction.
 
@@ -45,7 +49,7 @@ def entries_of(lines: Iterable[str]) -> list[HistoryEntry]:
     for number, line in enumerate(lines):
         if not line.strip():
             continue
-        step = _STEP.fullmatch(line)
+        step = _STEP.fullmatch(line.lower())
         if step is None:
             raise MalformedRecord(
                 "must have the form r(key,value,session,transaction) or w(...)", number

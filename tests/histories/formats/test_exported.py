@@ -20,7 +20,8 @@ from hearsay.cli.inspecting.export import export_target
 from hearsay.histories.calls.call import Ok, observes
 from hearsay.histories.cluster.event import Completed, Event, Invoked
 from hearsay.histories.errors import MalformedHistory
-from hearsay.histories.formats.read import ParsedHistory, read_header, read_history
+from hearsay.histories.formats.parsed import ParsedHistory
+from hearsay.histories.formats.read import read_header, read_history
 from hearsay.histories.journal.journal import encode_event
 from hearsay.workloads.catalogue import WORKLOADS
 from tests.tiers import full_after

@@ -25,7 +25,8 @@ from hearsay.histories.formats import read
 from hearsay.histories.formats.codec import Codec
 from hearsay.histories.formats.codecs.registers import RegisterCodec, StringCodec
 from hearsay.histories.formats.codecs.transactions import LIST_TXNS, MIXED_TXNS, REGISTER_TXNS
-from hearsay.histories.formats.read import ParsedHistory, read_history
+from hearsay.histories.formats.parsed import ParsedHistory
+from hearsay.histories.formats.read import read_history
 from hearsay.histories.formats.syntax import text_file
 from hearsay.histories.journal.journal import JournalWriter
 from hearsay.histories.op import FOREVER, ProcessId
@@ -235,7 +236,8 @@ def test_porcupines_operations_are_read_as_json(tmp_path: Path) -> None:
     expected: list[tuple[object, ...]] = [
         (4, Read("x"), Ok("a"), 5, 15),
         (3, Write("x", "a"), Ok(), 10, 20),
-        (4, Append("y", "b"), Indeterminate("ErrMaybe"), 15, FOREVER),
+        # It begins just when the client's previous call returns, so the two are concurrent.
+        (5, Append("y", "b"), Indeterminate("ErrMaybe"), 15, FOREVER),
     ]
     assert [
         (op.process, op.call, op.outcome, op.invoked, op.completed) for op in reading.history.ops

@@ -9,25 +9,30 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from hearsay.histories.calls.call import Append, Dequeue, Enqueue, Read, Txn, Write
-from hearsay.histories.formats.assembly import NO_ORDER_NOTE, ORPHAN_COMPLETIONS, assemble
+from hearsay.histories.formats.assembly import NO_ORDER_NOTE, NOT_CALLS, assemble
 from hearsay.histories.formats.codec import CodecError
 from hearsay.histories.formats.codecs.containers import QueueCodec
 from hearsay.histories.formats.codecs.registers import RegisterCodec
 from hearsay.histories.formats.codecs.transactions import LIST_TXNS
 from hearsay.histories.formats.entry import Data, HistoryEntry
+from hearsay.histories.formats.transcript import Transcript
 from hearsay.histories.history import History
 from hearsay.histories.op import FOREVER
 
 Entry = tuple[int, str, str, Data]
 
 
-def entries(*lines: Entry, times: Iterable[int | None] = ()) -> list[HistoryEntry]:
+def entries(*lines: Entry, times: Iterable[int | None] = ()) -> Transcript:
     """Make a history entry from each (process, type, function, value) tuple."""
     given = dict(enumerate(times))
-    return [
-        HistoryEntry(number=at, process=process, type=kind, f=f, value=value, time=given.get(at))
-        for at, (process, kind, f, value) in enumerate(lines)
-    ]
+    return Transcript(
+        [
+            HistoryEntry(
+                number=at, process=process, type=kind, f=f, value=value, time=given.get(at)
+            )
+            for at, (process, kind, f, value) in enumerate(lines)
+        ]
+    )
 
 
 def test_a_process_that_goes_on_after_an_unknown_outcome_leaves_that_call_behind() -> None:
@@ -70,17 +75,16 @@ def test_a_drain_is_dequeues_at_any_time_while_it_went_on() -> None:
     ]
 
 
-def test_entries_that_end_no_call_are_counted() -> None:
+def test_a_remark_that_ends_no_call_is_counted() -> None:
     made = assemble(
         entries(
-            (0, "ok", "read", 5),
             *((0, "invoke", "read", None), (0, "ok", "read", None)),
             *((1, "invoke", "write", 5), (1, "ok", "write", 5), (1, "info", "log", None)),
         ),
         RegisterCodec(),
     )
     assert [op.call for op in made.history.ops] == [Write("register", 5)]
-    assert made.left_out == ((ORPHAN_COMPLETIONS, 2), ("reads that answered nil", 1))
+    assert made.left_out == ((NOT_CALLS, 1), ("reads that answered nil", 1))
 
 
 @pytest.mark.parametrize(
@@ -95,6 +99,10 @@ def test_entries_that_end_no_call_are_counted() -> None:
             ((0, "invoke", "read", None), (0, "ok", "write", 1)),
             "is 'write', but the call that it completes is 'read'",
             "f",
+        ),
+        *(
+            (((0, "invoke", "read", None), (1, kind, "write", 1)), "has no call", "type")
+            for kind in ("ok", "fail", "info")
         ),
     ],
 )

@@ -146,7 +146,11 @@ def test_times_alone_count_where_lines_were_written_when_calls_had_ended() -> No
         (((0, "invoke", 0), (0, "ok", "noon")), "must be a number, or a date"),
         (((0, "invoke", 0), (0, "ok", True)), "must be a number, or a date"),
         (((0, "invoke", 0), (0, "ok", float("nan"))), "must be a number, or a date"),
-        (((0, "invoke", "2026-01-01T00:00:01Z"), (0, "ok", 5)), "other times are dates"),
+        (((0, "invoke", "2026-01-01T00:00:01Z"), (0, "ok", 5)), "another time is a date"),
+        (((0, "invoke", "1 s"), (0, "ok", 5)), "another time is a number with a unit"),
+        (((0, "invoke", "2026-01-01T00:00:01Z"), (0, "ok", "2026-01-01T00:00:02")), "a time zone"),
+        (((0, "invoke", 1_766_700_000), (0, "ok", 1_766_700_000_123)), "a date in ms, but"),
+        (((0, "invoke", 10), (0, "ok", 7)), "got an answer before it made the call"),
         (((0, "invoke", 50), (0, "ok", 51), (1, "invoke", 0), (1, "ok", None)), "contradict"),
     ],
 )
@@ -160,9 +164,8 @@ def test_impossible_times_are_refused(
 
 
 def test_a_process_that_goes_back_by_a_moment_is_fixed() -> None:
-    assert list(times_of(entries((0, "invoke", 10), (0, "ok", 7), (0, "invoke", 12))).nanos) == [
-        *(10, 10, 12)
-    ]
+    lines = (0, "invoke", 10), (0, "ok", 7), (0, "invoke", 12), (0, "ok", 20)
+    assert list(times_of(entries(*lines)).nanos) == [10, 10, 12, 20]
 
 
 @given(st.lists(st.tuples(st.integers(0, 3), st.integers(0, 40)), min_size=1, max_size=14))

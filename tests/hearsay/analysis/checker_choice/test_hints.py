@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from hearsay.analysis.checker_choice.hints import initial_state_hint, suggest_options
-from hearsay.histories.formats.read import ParsedHistory
+from hearsay.histories.formats.parsed import ParsedHistory
 from tests.checker.scenes import calls
 
 

@@ -14,10 +14,11 @@ from hearsay.base.saved_text import Location
 from hearsay.histories.errors import MalformedHistory
 from hearsay.histories.formats.codecs.base import to_edn
 from hearsay.histories.formats.entry import Data
-from hearsay.histories.formats.syntax import text_file
-from hearsay.histories.formats.syntax.edn import DEPTH_MAX, EdnSyntaxError, parse_values, scan_spans
+from hearsay.histories.formats.syntax import json_text, text_file
+from hearsay.histories.formats.syntax.edn import parse_values, without_comments
 from hearsay.histories.formats.syntax.record_file import RecordFile
 from hearsay.histories.formats.syntax.text_file import TextFile
+from hearsay.histories.formats.syntax.tokens import DEPTH_MAX, BadSyntax, scan_spans
 
 SCALARS = (
     st.none()
@@ -50,7 +51,7 @@ def test_value_written_as_edn_is_read_back(data: list[Data]) -> None:
 def test_value_written_as_json_is_read_back(data: list[Data]) -> None:
     for indent in (None, 2):
         text = "\n".join(json.dumps(item, indent=indent) for item in data)
-        assert same(parse_values(text), data)
+        assert same(json_text.parse_values(text, has_commas=False), data)
 
 
 @pytest.mark.deep
@@ -81,12 +82,12 @@ def sorted_maps(value: Data) -> Data:
         ("#{x b} (1 2) [] {} [{}]", [["x", "b"], [1, 2], [], {}, [{}]]),
         ('#inst "2020" #jepsen.history.Op{:index 0}', ["2020", {"index": 0}]),
         (r"\c \newline :k/w \" 5", ["c", "newline", "k/w", '"', 5]),
-        ("007 1/2 5M 1.50 1e400 ##Inf", ["007", "1/2", 5.0, 1.5, "1e400", "##Inf"]),
-        (
-            '{"a":-5,"b":true,"c" : null,"d":[],"e":{"f":5}}',
-            [{"a": -5, "b": True, "c": None, "d": [], "e": {"f": 5}}],
-        ),
-        ("{[1 2] 3, {:a 1} 4}", [{"[1 2]": 3, '{"a" 1}': 4}]),
+        ("-7 1/2 5M 1.50 1e400 ##Inf", [-7, "1/2", 5.0, 1.5, "1e400", "##Inf"]),
+        ("[{[1 2] 3, {:a 1} 4, 5 6}]", [[{"[1 2]": 3, '{"a" 1}': 4, 5: 6}]]),
+        (r"""{:a #"db-\d+\"" :b #'c/d}""", [{"a": 'db-\\d+\\"', "b": "#'c/d"}]),
+        ("#_{:a 1} 1 #_ #_ 2 [3 #_4] 5 a#_b", [1, 5, "a#_b"]),
+        ('{:a #_:b 1 #_"}" #_ #tag [2] :c "#_ ;"} ; #_', [{"a": 1, "c": "#_ ;"}]),
+        ("{:n1 :k2 :v [1 2 3x 4\t5 -6]}", [{"n1": "k2", "v": [1, 2, "3x", 4, 5, -6]}]),
         (
             "123456789012345678901234567890 18446744073709551616",
             [123456789012345678901234567890, 18446744073709551616],
@@ -97,7 +98,7 @@ def sorted_maps(value: Data) -> Data:
     ],
 )
 def test_values(text: str, expected: list[Data]) -> None:
-    assert same(parse_values(text), expected)
+    assert same(parse_values(without_comments(text)), expected)
 
 
 @pytest.mark.parametrize(
@@ -108,6 +109,10 @@ def test_values(text: str, expected: list[Data]) -> None:
         ("1 }", 2, "'}' is not allowed here"),
         ("{:a 1 :b}", 8, "a map has a key without a value"),
         ("{:a 1, :b 2, :a 3}", 13, ":a occurs twice in one map"),
+        ('{"a" 1, :a 3}', 8, ":a occurs twice in one map"),
+        ("[{:a 1, :a 3}]", 8, ":a occurs twice in one map"),
+        ("{:a 1 2 :b}", 6, "cannot begin the name of a field"),
+        ("[1 010]", 3, "must not begin with 0"),
         ("[" * 100, DEPTH_MAX, f"nested deeper than {DEPTH_MAX} levels"),
         (r'[1 "\ud800"]', 3, "unpaired surrogate"),
         (r'[1 "\q"]', 3, "an unknown escape"),
@@ -115,9 +120,9 @@ def test_values(text: str, expected: list[Data]) -> None:
     ],
 )
 def test_the_first_character_that_is_wrong_is_found(text: str, at: int, problem: str) -> None:
-    with pytest.raises((ValueError, RecursionError)):
+    with pytest.raises(ValueError, match=r"."):
         parse_values(text)
-    with pytest.raises(EdnSyntaxError) as caught:
+    with pytest.raises(BadSyntax) as caught:
         list(scan_spans(text))
     assert caught.value.offset == at
     assert problem in caught.value.problem
@@ -142,15 +147,15 @@ def test_a_file_is_read_piece_by_piece_with_the_same_locations(
     monkeypatch.setattr(text_file, "BLOCK_BYTES", piece)
     path = tmp_path / "history.edn"
     path.write_text(ENTRIES, encoding="utf-8-sig")
-    documents = RecordFile(TextFile(path))
-    assert [value for _, value in documents.records()] == [
+    documents = RecordFile(TextFile(path), is_json=False)
+    assert list(documents.values()) == [
         {"f": "read", "value": {"a": 1}},
         {"f": "}\n {", "value": [{"b": 2}, {"c": 3}]},
         {"f": "write", "value": 5},
     ]
-    locations = [documents.locate(number, "value") for number in range(3)]
+    locations = [documents.locate(number)[1]["value"] for number in range(3)]
     assert locations == [Location(2, 20), Location(5, 3), Location(7, 21)]
-    assert documents.locate(2, "missing") == Location(7, 2)
+    assert documents.locate(2)[0] == Location(7, 2)
 
 
 def test_a_value_without_end_is_refused_before_it_fills_the_memory(
@@ -161,4 +166,4 @@ def test_a_value_without_end_is_refused_before_it_fills_the_memory(
     path = tmp_path / "history.edn"
     path.write_text('{:f :read}\n{:f "' + "x" * 5000)
     with pytest.raises(MalformedHistory, match=r"line 2, column 1: a value is longer than 1,000"):
-        list(RecordFile(TextFile(path)).records())
+        list(RecordFile(TextFile(path), is_json=False).values())

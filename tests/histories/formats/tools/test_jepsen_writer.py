@@ -12,7 +12,8 @@ from hearsay.histories.calls.call import Call, CompareAndSet, Failed, Indetermin
 from hearsay.histories.formats.codec import Codec
 from hearsay.histories.formats.codecs.counters import LockCodec
 from hearsay.histories.formats.codecs.registers import RegisterCodec
-from hearsay.histories.formats.read import ParsedHistory, read_history
+from hearsay.histories.formats.parsed import ParsedHistory
+from hearsay.histories.formats.read import read_history
 from hearsay.histories.history import FaultWindow, History
 from hearsay.histories.text.notation_parser import parse_history
 from hearsay.workloads.catalogue import all_checkers, workload

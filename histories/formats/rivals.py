@@ -1,0 +1,132 @@
+"""Assemble a history together with its *rivals*: the meanings that its file does not rule out.
+
+Suppose that no entry has a key, but each has a field ``object`` that Hearsay does not know. The
+history has one register, and a rival has one for each object. If their verdicts differ, nobody can
+know which is right, and the result is inconclusive.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterator, Sequence
+from dataclasses import replace
+from functools import partial
+from itertools import count
+
+from msgspec import structs
+
+from hearsay.histories.formats.assembly import assemble, has_invocations
+from hearsay.histories.formats.codec import Codec, CodecError
+from hearsay.histories.formats.codecs.base import ANSWERED_FALSE
+from hearsay.histories.formats.entry import HistoryEntry, MalformedRecord
+from hearsay.histories.formats.parsed import Doubts, ParsedHistory, Reading, Rival
+from hearsay.histories.formats.transcript import Transcript
+from hearsay.histories.formats.unknown_fields import UnknownFields, as_unknown_outcome
+from hearsay.histories.history import History
+from hearsay.histories.op import FOREVER, Op, ProcessId, replace_fields
+
+
+def assemble_with_rivals(transcript: Transcript, codec: Codec) -> ParsedHistory:
+    """Return the history of a file, and its rivals.
+
+    Raises:
+        CodecError: See ``assemble``. Or an unknown field may say when or how a call ended.
+    """
+    parsed = assemble(transcript, codec)
+    rivals = list(_rivals(parsed, transcript, codec))
+
+    if transcript.is_porcupine and (apart := _apart_where_touching(parsed)) is not parsed:
+        question = (
+            "whether a client's call comes after its previous one if that returned at the very"
+            " same time; Porcupine takes them for concurrent, so record finer times"
+        )
+        rivals.append(Rival(question, Doubts.VALID_BY_SESSIONS, read=lambda: parsed))
+        return replace(apart, rivals=tuple(rivals))
+    return replace(parsed, rivals=tuple(rivals))
+
+
+def _rivals(parsed: ParsedHistory, transcript: Transcript, codec: Codec) -> Iterator[Rival]:
+    entries = transcript.entries
+
+    def read(rewrite: Callable[[], Sequence[HistoryEntry]]) -> ParsedHistory | None:
+        try:
+            rival = assemble(structs.replace(transcript, entries=rewrite()), codec)
+        except CodecError, MalformedRecord:
+            return None
+        return _apart_where_touching(rival) if transcript.is_porcupine else rival
+
+    if parsed.unknown_fields:
+        fields = UnknownFields(entries, parsed.unknown_fields)
+        fields.refuse_possible_endings()
+        for question, doubts, rewrite in fields.possible_roles():
+            yield Rival(question, doubts, partial(read, rewrite))
+
+    if not has_invocations(entries) and not transcript.is_timeless:
+        question = (
+            "when the calls began, but the file has only their ends; add an entry with the type"
+            " invoke for each call, or give each record a start and an end"
+        )
+        yield Rival(question, Doubts.VALID, partial(read, partial(_as_instants, entries)))
+
+    # Go writes every field of a struct, so a put may answer false because it never set the flag.
+    if transcript.is_porcupine and ANSWERED_FALSE.reason in dict(parsed.left_out):
+        question = (
+            "whether the updates that answered false certainly had no effect; give the Output of"
+            " each a field Status with ok, fail or unknown, in place of the flag"
+        )
+        yield Rival(question, Doubts.INVALID, partial(read, partial(_false_as_unknown, entries)))
+
+
+def _as_instants(completions: Sequence[HistoryEntry]) -> list[HistoryEntry]:
+    """Let each call begin right before it ended. What is valid so is valid however long it took."""
+    entries: list[HistoryEntry] = []
+    for completion in completions:
+        entries += (structs.replace(completion, type="invoke"), completion)
+    return entries
+
+
+def _false_as_unknown(entries: Sequence[HistoryEntry]) -> list[HistoryEntry]:
+    def is_refusal(entry: HistoryEntry) -> bool:
+        return entry.type == "ok" and entry.value is False and entry.f != "cas"
+
+    return [as_unknown_outcome(entry) if is_refusal(entry) else entry for entry in entries]
+
+
+def _apart_where_touching(parsed: ParsedHistory) -> ParsedHistory:
+    """Return ``parsed``, in which a client gets a new process wherever two of its calls touch.
+
+    Porcupine's intervals are closed, whatever the client: a put in [1, 2] is concurrent with a get
+    in [2, 3]. But checkers take the operations of one process to be in order.
+    """
+
+    def apart(reading: Reading) -> Reading:
+        return reading._replace(history=_with_new_processes(reading.history))
+
+    history = _with_new_processes(parsed.history)
+    if history is parsed.history:
+        return parsed
+    return replace(parsed, history=history, alternatives=tuple(map(apart, parsed.alternatives)))
+
+
+def _with_new_processes(history: History) -> History:
+    ends = {op.completed for op in history.ops}
+    if ends.isdisjoint([op.invoked for op in history.ops]):
+        return history
+
+    unused = count(max(op.process for op in history.ops) + 1)
+    successors: dict[ProcessId, ProcessId] = {}
+    last_completed: dict[ProcessId, int] = {}
+    ops: list[Op] = []
+    for op in history.ops:
+        client = op.session
+        if last_completed.get(client) == op.invoked:
+            successors[client] = ProcessId(next(unused))
+        if op.completed != FOREVER:
+            last_completed[client] = op.completed
+
+        if client not in successors:
+            ops.append(op)
+        elif op.left_by is None:
+            ops.append(replace_fields(op, process=successors[client]))
+        else:
+            ops.append(replace_fields(op, left_by=successors[client]))
+    return replace(history, ops=tuple(ops)) if successors else history
