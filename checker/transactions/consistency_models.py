@@ -96,6 +96,7 @@ ALIASES: Final[Mapping[str, str]] = MappingProxyType(
         "PL-SI": "snapshot-isolation",
         "PL-3U": "update-serializable",
         "PL-3": "serializable",
+        "conflict-serializable": "serializable",
         "PL-SS": "strict-serializable",
         "strict-1SR": "strict-serializable",
         "strong-serializable": "strict-serializable",
@@ -112,6 +113,14 @@ ALIASES: Final[Mapping[str, str]] = MappingProxyType(
         "PRAM": "pram",
     }
 )
+
+UNDEFINED_IN_ELLE: Final[Mapping[str, str]] = MappingProxyType(
+    {"1sr": "view-serializable", "session-serializable": "strong-session-serializable"}
+)
+"""The models for which Elle has a name but no anomalies, each with the closest one of ours.
+
+They are no aliases, because a history that passes Elle under such a name may fail under ours.
+"""
 
 UNTESTED: Final = frozenset({"linearizable", "sequential"})
 """The consistency models that the transaction checker never reports as satisfied.

@@ -27,7 +27,12 @@ from hearsay.checker.metrics.metrics import MetricLimit
 from hearsay.checker.models.catalogue import CODECS, MODELS, stock_base
 from hearsay.checker.models.guarded import with_initial_states
 from hearsay.checker.models.preparation import prepare_model
-from hearsay.checker.transactions.consistency_models import ALIASES, IMPLIES, canonical_model_name
+from hearsay.checker.transactions.consistency_models import (
+    ALIASES,
+    IMPLIES,
+    UNDEFINED_IN_ELLE,
+    canonical_model_name,
+)
 from hearsay.histories.calls.call import Scalar, Value
 from hearsay.histories.calls.values import freeze
 from hearsay.histories.cluster.event import JournalHeader
@@ -518,6 +523,8 @@ def _isolation_level(name: str) -> str:
         problem = not_one_of(name, (*IMPLIES, *ALIASES))
         if name in CONDITIONS:
             problem = f"{name} is for single objects, not for transactions"
+        elif closest := UNDEFINED_IN_ELLE.get(name.lower()):
+            problem = f"Elle defines no anomalies for {name}; the closest model is {closest}"
         raise BadOption("--consistency-model", problem) from None
 
 

@@ -10,6 +10,7 @@ from hearsay.checker.transactions.consistency_models import (
     ALIASES,
     IMPLIES,
     RULES_OUT,
+    UNDEFINED_IN_ELLE,
     canonical_model_name,
     implied_by,
     ruled_out_by,
@@ -23,6 +24,48 @@ def test_every_name_is_a_model() -> None:
     named = {weaker for direct in IMPLIES.values() for weaker in direct}
     ruled_out = {model for models in RULES_OUT.values() for model in models}
     assert named | ruled_out | set(ALIASES.values()) <= set(IMPLIES)
+
+
+ELLE_SYNONYMS = (
+    "PL-1 read-uncommitted",
+    "PL-2 read-committed",
+    "PL-2+ consistent-view",
+    "PL-2.99 repeatable-read",
+    "PL-2L monotonic-view",
+    "PL-3 serializable conflict-serializable",
+    "PL-3U update-serializable",
+    "PL-CS cursor-stability",
+    "PL-FCV forward-consistent-view",
+    "PL-MSR monotonic-snapshot-read",
+    "PL-SI snapshot-isolation",
+    "PL-SS strict-serializable strong-serializable",
+    "strong-PL-1 strong-read-uncommitted",
+    "strong-PL-2 strong-read-committed",
+    "strong-session-PL-1 strong-session-read-uncommitted",
+    "strong-session-PL-2 strong-session-read-committed",
+)
+"""Each line has the names that Elle gives to one model."""
+
+ELLE_OTHER_NAMES = (
+    "causal causal-cerone linearizable monotonic-atomic-view monotonic-reads monotonic-writes"
+    " parallel-snapshot-isolation PRAM prefix read-atomic read-your-writes sequential"
+    " strong-session-serializable strong-session-snapshot-isolation strong-snapshot-isolation"
+    " update-atomic view-serializable writes-follow-reads"
+)
+
+
+def test_names_mean_the_same_model_just_if_they_do_in_elle() -> None:
+    groups = [*ELLE_SYNONYMS, *ELLE_OTHER_NAMES.split()]
+    models = [{canonical_model_name(name) for name in group.split()} for group in groups]
+    assert all(len(same) == 1 for same in models)
+    assert len(set[str]().union(*models)) == len(groups)
+
+
+def test_a_model_that_elle_does_not_define_is_no_alias() -> None:
+    for name, closest in UNDEFINED_IN_ELLE.items():
+        assert closest in IMPLIES
+        with pytest.raises(KeyError):
+            canonical_model_name(name)
 
 
 def test_no_model_implies_itself_by_way_of_another() -> None:

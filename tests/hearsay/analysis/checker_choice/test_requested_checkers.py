@@ -106,6 +106,10 @@ def test_a_promise_that_does_not_fit_is_refused(workload: str, promise: str, mes
             "regular is for single objects",
         ),
         ({"workload": "append", "consistency_model": "ACID"}, "'ACID' is not one of"),
+        (
+            {"workload": "append", "consistency_model": "1SR"},
+            "Elle defines no anomalies for 1SR; the closest model is view-serializable",
+        ),
     ],
 )
 def test_a_request_that_does_not_fit_is_refused(typed: dict[str, str], message: str) -> None:
