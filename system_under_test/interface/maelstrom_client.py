@@ -11,8 +11,9 @@ import msgspec
 from hearsay.checker.inconclusive.answers import MalformedAnswer
 from hearsay.system_under_test.interface.node_handle import Node
 
+_TIMEOUT: Final = 0
 ERRORS: Final = {
-    0: "timeout",
+    _TIMEOUT: "timeout",
     1: "node-not-found",
     10: "not-supported",
     11: "temporarily-unavailable",
@@ -67,7 +68,7 @@ class MaelstromClient:
             if body.get("in_reply_to") == self._msg_id:
                 answer = AnswerBody(body, self._node, kind)
                 if answer["type"] == "error":
-                    raise MaelstromError(answer["code"], str(answer.get("text") or ""))
+                    raise MaelstromError(_error_code(answer), str(answer.get("text") or ""))
                 return answer
             # A late answer to an earlier request is skipped, but one to no request is malformed.
             answers_earlier_request = body.get("in_reply_to") in range(1, self._msg_id)
@@ -80,6 +81,15 @@ class MaelstromClient:
         self._connection.close()
 
 
+def _error_code(answer: AnswerBody) -> int:
+    # Maelstrom's Go library leaves out each field that is 0, so its time-outs have no code.
+    # Maelstrom takes such an error for indefinite, too.
+    if answer.get("code") is None:
+        return _TIMEOUT
+    code: int = answer.field("code", int)
+    return code
+
+
 _QUOTE_MAX_CHARS: Final = 200
 
 
@@ -90,13 +100,11 @@ class AnswerBody(dict[str, Any]):
         """Take what ``node`` answered to a request of the type ``request_type``.
 
         Raises:
-            MalformedAnswer: Its type is neither that of a success, nor "error" with a code.
+            MalformedAnswer: Its type is neither that of a success, nor "error".
         """
         super().__init__(body)
         self._context: Final = f"{node} answered {request_type!r}"
-        if self["type"] == "error":
-            self.field("code", int)
-        elif self["type"] != f"{request_type}_ok":
+        if self["type"] not in ("error", f"{request_type}_ok"):
             self.reject(f"its type is not '{request_type}_ok'")
 
     def __missing__(self, name: str) -> NoReturn:

@@ -36,20 +36,21 @@ def execute(values: MutableMapping[str, Any], body: Body) -> dict[str, Any]:
     """Execute one request on ``values``, and return the body of the answer."""
     kind = body["type"]
     key = key_of(body)
+    # As in Maelstrom, a missing field is null.  For example, JavaScript leaves out a "from" that is
+    # undefined, and such a node expects the error 22 if the key exists.
+    value, expected, replacement = body.get("value"), body.get("from"), body.get("to")
     is_new = key not in values
     match kind:
         case "read" if not is_new:
             return {"type": "read_ok", "value": values[key]}
         case "write":
-            values[key] = body["value"]
+            values[key] = value
         case "cas" if is_new and body.get("create_if_not_exists"):
-            values[key] = body["to"]
-        case "cas" if not is_new and _differ(values[key], body["from"]):
-            return error_body(
-                PRECONDITION_FAILED, f"expected {body['from']!r}, found {values[key]!r}"
-            )
+            values[key] = replacement
+        case "cas" if not is_new and _differ(values[key], expected):
+            return error_body(PRECONDITION_FAILED, f"expected {expected!r}, found {values[key]!r}")
         case "cas" if not is_new:
-            values[key] = body["to"]
+            values[key] = replacement
         case "read" | "cas":
             return error_body(KEY_DOES_NOT_EXIST, f"there is no key {key}")
         case _:

@@ -58,7 +58,6 @@ class Answered(Client):
     ("workload", "call", "body", "why"),
     [
         ("broadcast", Add("k0", 1), {"type": "add_ok"}, "its type is not 'broadcast_ok'"),
-        ("broadcast", READ, {"type": "error"}, "it lacks the field 'code'"),
         ("broadcast", READ, {"value": [1]}, "it lacks the field 'messages'"),
         ("broadcast", READ, {"messages": ["1"]}, "its field 'messages' is wrong"),
         ("set-full", READ, {"value": {}}, "its field 'value' is wrong"),

@@ -128,10 +128,10 @@ async def test_condition_hits_a_message_which_counts_once(
 
 async def test_service_answers_the_src_and_names_a_missing_field(tmp_path: Path) -> None:
     with cluster_in(tmp_path) as cluster:
-        cluster.send("n0", "lin-kv", src="c1", type="write", key=1, msg_id=7)
+        cluster.router.send("n0", message_of("c1", "lin-kv", {"key": 1, "msg_id": 7}))
         answer = await cluster.next()
     assert (answer.src, answer.dest) == ("lin-kv", "c1")
-    message = "the request lacks the field 'value'"
+    message = "the request lacks the field 'type'"
     assert answer.fields == {"type": "error", "code": 12, "text": message, "in_reply_to": 7}
 
 

@@ -31,6 +31,14 @@ def test_a_store_names_the_reason_for_which_it_refuses(name: str) -> None:
     )
 
 
+def test_a_store_takes_a_missing_field_for_null() -> None:
+    request = service("lin-kv")
+    assert request("n0", "write") == {"type": "write_ok"}
+    assert request("n0", "read") == {"type": "read_ok", "value": None}
+    assert request("n0", "cas", to=1) == {"type": "cas_ok"}
+    assert request("n0", "cas", to=2, create_if_not_exists=True)["code"] == 22
+
+
 def test_lin_kv_shows_every_write_at_once() -> None:
     request = service("lin-kv")
     for value in range(20):
