@@ -75,8 +75,13 @@ class Client:
                     transaction.sadd(key, element)
                 case _:
                     raise NotImplementedError(step)
-        # The first answer is that to the write of "asked".
-        answers = zip(steps, transaction.execute()[1:], strict=True)
+        # Redis does not roll back.  If only one command fails, the others have taken effect, so
+        # that error must not pass for a refusal.
+        replies = transaction.execute(raise_on_error=False)
+        if errors := [reply for reply in replies if isinstance(reply, Exception)]:
+            raise redis.ResponseError(f"a part of the transaction failed: {errors[0]}")
+
+        answers = zip(steps, replies[1:], strict=True)  # The first is for the write of "asked".
         return Ok(*(parse_ints(answer) for step, answer in answers if isinstance(step, Read)))
 
     def close(self) -> None:
@@ -95,9 +100,8 @@ class RedisWithSentinel(Replicated):
     ports = ("redis", "sentinel")
     campaign = Campaign(nodes=(3, 1), variants={"rewrite_bytes": (4096,)})
     promises = "linearizable"  # Redis does not promise it; this shows what a failover can lose.
-    clients = Clients(
-        refusals=(redis.exceptions.ReadOnlyError, "NOREPLICAS", "LOADING", "MASTERDOWN")
-    )
+    # With EXECABORT, the server has queued the commands, and then discarded all of them.
+    clients = Clients(refusals=("READONLY", "NOREPLICAS", "LOADING", "MASTERDOWN", "EXECABORT"))
     files = Files(targets=("appendonlydir/*.aof",))
     logs = Logs(alarms=("BUG REPORT START",))
 

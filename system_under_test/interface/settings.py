@@ -19,7 +19,7 @@ Refusal: TypeAlias = type[Exception] | str | int
 ALL_FILES: Final = ("**/*",)
 DAMAGES: Final = ("flip-bit", "zero-block", "truncate", "restore", "wipe")
 
-_ERROR_CODE_ATTRIBUTES: Final = ("sqlstate", "pgcode", "errno", "code", "err_code")
+_ERROR_CODE_ATTRIBUTES: Final = ("sqlstate", "pgcode", "errno", "code", "err_code", "status_code")
 """The attributes in which the exceptions of database client libraries keep their error code."""
 
 
@@ -271,6 +271,7 @@ def _error_codes(error: object) -> Iterator[str]:
 
     if arguments := getattr(error, "args", ()):
         argument = arguments[0]
-        yield str(argument).partition(" ")[0]  # Redis: "NOREPLICAS Not enough good replicas ..."
+        # PyMySQL's first argument is the code; valkey-py's is "NOREPLICAS Not enough good ...".
+        yield str(argument).partition(" ")[0]
         if hasattr(argument, "code"):  # Some drivers wrap an object that has the code.
             yield from _error_codes(argument)

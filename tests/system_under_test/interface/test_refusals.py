@@ -46,6 +46,7 @@ REFUSALS = ("40001", 1213, "NOREPLICAS", "ABORTED", 47, KeyError)
         (Driver("could not serialize", pgcode="40001"), True),
         (Driver(1213, "Deadlock found"), True),
         (Driver("NOREPLICAS Not enough good replicas to write."), True),
+        (Driver("Command # 1 of pipeline caused error", status_code="NOREPLICAS"), True),
         (Driver(code=lambda: Status.ABORTED), True),
         (Driver(Inner()), True),
         (Driver(code=400, err_code=47), True),
