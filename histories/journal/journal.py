@@ -145,7 +145,9 @@ def read_journal(path: Path, progress: Callable[[int], None] = lambda _: None) -
             continue
 
         for number, line in lines_of(block, file, first=len(events) + 1):
-            if not line.endswith(b"\n"):
+            # An editor may save the last line without its newline. To drop a stale read there
+            # would turn the verdict, so only a line that is no whole JSON counts as torn.
+            if not line.endswith(b"\n") and not _is_whole(line):
                 torn = describe_torn_line(number, line)
                 break
             event, unknown_in_line = decode_line(_decode_event, line, file, number)
@@ -161,6 +163,14 @@ def read_journal(path: Path, progress: Callable[[int], None] = lambda _: None) -
                     field="event",
                 )
     return Journal(tuple(events), torn, file, tuple(unknown_fields))
+
+
+def _is_whole(line: bytes) -> bool:
+    try:
+        msgspec.json.decode(line, type=msgspec.Raw)
+    except msgspec.DecodeError, RecursionError:
+        return False
+    return True
 
 
 def _current_blocks(path: Path, progress: Callable[[int], None]) -> Iterator[bytes]:

@@ -78,9 +78,9 @@ def test_a_journal_cut_anywhere_loses_only_its_last_line(tmp_path: Path) -> None
     for length in range(len(whole) + 1):
         path.write_bytes(whole[:length])
         journal = read_journal(path)
-        complete = whole[:length].count(b"\n")
+        complete = whole[: length + 1].count(b"\n")  # A line is whole without its newline.
         assert journal.events == everything[:complete]
-        is_clean = length == 0 or whole[length - 1 : length] == b"\n"
+        is_clean = length == 0 or b"\n" in whole[length - 1 : length + 1]
         assert (journal.torn is None) == is_clean
         if journal.torn is not None:
             assert f"line {complete + 1} is incomplete" in journal.torn
