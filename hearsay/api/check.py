@@ -37,6 +37,7 @@ from hearsay.base.files import confined, write_atomically
 from hearsay.base.loading import import_path_of, instance_of
 from hearsay.base.printable import printable_json
 from hearsay.base.spelling import not_one_of
+from hearsay.base.units import SECOND
 from hearsay.checker.interface.base import Budget, Checker
 from hearsay.checker.interface.function_checker import CheckerFunction, is_checker
 from hearsay.checker.interface.model import Model
@@ -139,7 +140,8 @@ def check(
     | `process` | the number or name of its client; by default each has a client of its own |
 
     The outcome is "unknown" if there is no `end` or there is an `error`, and otherwise "ok".
-    Values are whatever JSON can hold, sets and bytes.
+    Values are whatever JSON can hold, sets and bytes.  The fields may also have the other names
+    that files have, in any letter case; see `hearsay docs histories`.
 
     **Jepsen's entries** are dicts, too, as in its files: one with the `type` "invoke", and a later
     one with "ok", "fail" or "info".
@@ -601,10 +603,6 @@ def _check_alternatives(
 def _check_history(
     path: str, parsed: ParsedHistory, requested: CheckOptions, spec: CheckSpec, budget: Budget
 ) -> Result:
-    # A bound on staleness is in seconds, so the verdict depends on the unit that we assume.
-    if requested.staleness_max_seconds is not None and parsed.timed and not parsed.time_unit:
-        parsed = replace(parsed, notes=(*parsed.notes, unit_note("ns")))
-
     history = spec.add_initial_state(parsed.history)
     # A journal that still lies in its run's folder has the file of messages beside it.
     is_in_run = spec.is_run and Path(path).name == "journal.jsonl"
@@ -621,6 +619,9 @@ def _check_history(
         counts=read_counts(confined(Path(path).parent / MESSAGES_FILE)) if is_in_run else None,
     )
     verdicts = _verdicts(path, parsed, evidence, spec, budget)
+    if requested.staleness_max_seconds is not None and parsed.timed and not parsed.time_unit:
+        parsed = replace(parsed, notes=(*parsed.notes, unit_note("ns")))
+        verdicts |= _unknown_unit(history, requested.staleness_max_seconds)
 
     is_given = requested.initial is not None or bool(parsed.history.initial.contents)
     return Result(
@@ -635,6 +636,21 @@ def _check_history(
         _is_timed=parsed.timed,
         _checkers=spec.checkers,
     )
+
+
+def _unknown_unit(history: History, staleness_max_s: float) -> dict[str, Verdict]:
+    """Return an inconclusive verdict if the unit that we assume makes every read fresh enough.
+
+    Times from 10 to 60 without a unit count as nanoseconds, and then no read is a second too old.
+    """
+    began_ns = [op.invoked for op in history.ops]
+    if not began_ns or began_ns[-1] - began_ns[0] >= staleness_max_s * SECOND:
+        return {}
+    detail = (
+        "the file does not say the unit of its times, and in nanoseconds the whole history is"
+        " shorter than the bound on staleness; add --time-unit"
+    )
+    return {"time-unit": Inconclusive(Cause.INCOMPLETE_EVIDENCE, detail)}
 
 
 def _configuration(path: str, parsed: ParsedHistory, spec: CheckSpec) -> dict[str, object]:
