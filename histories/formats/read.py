@@ -128,16 +128,16 @@ def _read(file: ForeignFile, head: str, codec: Codec, time_unit: str | None) -> 
         )
     if file_format == "journal":
         return _load_journal(source, progress)
+    if file_format == "notation":
+        return ParsedHistory(_parse_notation(source, progress))
 
     try:
-        if file_format == "notation":
-            return ParsedHistory(_parse_notation(source, progress))
         if file_format == "jepsen-edn" and head.startswith(EXPORT_PREFIX) and time_unit is None:
             return file.read_export(codec)
         return file.read(codec, time_unit)
     except MalformedHistory as error:
-        # Any JSON begins like Jepsen's, and any table of numbers like notation. So if the very
-        # first record is wrong, the file may have a format that we do not read at all.
+        # Any JSON begins like Jepsen's. So if the very first record is wrong, the file may have a
+        # format that we do not read at all.
         if _is_about_first_record(error):
             location = Location(error.line or 1, error.column or 1)
             raise source.error_at(

@@ -14,11 +14,11 @@ from __future__ import annotations
 
 from collections import defaultdict
 from collections.abc import Iterator, Sequence
-from itertools import accumulate, chain, islice, pairwise, zip_longest
+from itertools import accumulate, chain, islice, zip_longest
 from operator import attrgetter, eq
 from statistics import median_low
 from types import NoneType
-from typing import Any, Final, cast
+from typing import Any, Final
 
 from msgspec import Struct
 from msgspec.structs import replace
@@ -70,22 +70,27 @@ def in_index_order(entries: Sequence[HistoryEntry]) -> Sequence[HistoryEntry]:
     Raises:
         CodecError: The indexes show that the lines are out of order, but not which order is right.
     """
-    indexes: list[Any] = [entry.index for entry in entries]
-    if set(map(type, indexes)) != {int} or _never_decrease(indexes):
+    indexes: list[Any] = [entry.index for entry in entries if type(entry.index) is int]
+    if _never_decrease(indexes):
         return entries
-    if len(set(indexes)) == len(indexes):
+    are_distinct = len(set(indexes)) == len(indexes)
+    if are_distinct and len(indexes) == len(entries):
         return sorted(entries, key=attrgetter("index"))
 
-    # The logs of two clients may each count from 0. Without times, nothing relates them.
-    invocations = [entry for entry in entries if entry.type == "invoke"]
-    for before, entry in pairwise(invocations):
-        if entry.time is None and cast("int", entry.index) < cast("int", before.index):
+    # Some entries lack an index, or the logs of two clients each count from 0. But if an index
+    # repeats, it may also number the calls, so that only those of invocations must grow.
+    last_index = min(indexes)
+    for entry in entries:
+        if type(entry.index) is not int or not (are_distinct or entry.type == "invoke"):
+            continue
+        if entry.index < last_index and entry.time is None:
             raise CodecError(
-                f"goes back from {before.index} to {entry.index}, and there is no time to tell"
-                " which call came first; give each entry a time, or an index in the whole history",
+                f"goes back from {last_index} to {entry.index}, and there is no time to tell which"
+                " call came first; give each entry a time, or an index in the whole history",
                 entry,
                 "index",
             )
+        last_index = entry.index
     return entries
 
 

@@ -101,9 +101,10 @@ class UnknownFields:
                 raise CodecError(f"{problem} call it 'output', else leave it out", first, name)
 
             if entry := self._with_possible_outcome(name):
+                outcome_field = "status" if "type" in entry.missing else "type"
                 raise CodecError(
                     f"{to_edn(_value(entry, name))[:40]} may say how the call ended. If it does,"
-                    " say that with ok, fail or unknown in the field 'type' or 'status' instead;"
+                    f" say that with ok, fail or unknown in the field {outcome_field!r} instead;"
                     " else leave the field out",
                     entry,
                     name,
