@@ -24,8 +24,8 @@ from hearsay.campaign.ending.deadline import EndDeadline
 from hearsay.campaign.ending.reserve import full_disk_error
 from hearsay.campaign.ending.stopped_runs import StoppedRuns
 from hearsay.campaign.estimates import Estimates
-from hearsay.campaign.failures.earlier_failures import with_retries
 from hearsay.campaign.failures.groups import Group, group_findings
+from hearsay.campaign.planner import Planner
 from hearsay.campaign.records import (
     KNOWN,
     CampaignDirectory,
@@ -41,10 +41,7 @@ from hearsay.campaign.records import (
 from hearsay.campaign.sampling.applicability import adapted, has_sampled_faults
 from hearsay.campaign.sampling.startup import StartupTracker
 from hearsay.campaign.sampling.time_shares import TimeShares
-from hearsay.campaign.spec import (
-    NO_CANARY,
-    tasks_of,
-)
+from hearsay.campaign.spec import NO_CANARY
 from hearsay.campaign.summary.summary import planned_tasks, unfinished_tasks
 from hearsay.campaign.task import Task, required_tasks
 from hearsay.campaign.triage import SHRINK_MARGIN_S, Triage
@@ -123,9 +120,9 @@ class Coordinator:
     ) -> None:
         """Read the campaign's results so far; raise ``BadInput`` if they are malformed."""
         self.spec = record.spec
-        planned = tasks_of(record.spec, record.first_fresh, record.choices)
-        self.tasks = with_retries(planned, record.earlier, record.choices)
-        """The planned runs; those that have begun have the sizes that they got."""
+        self.planner: Final = Planner(record)
+        self.tasks = self.planner.tasks
+        """The runs that are planned so far; those that have begun have the sizes that they got."""
         self.results = directory.read_findings()
         self._directory = directory
         self._workers = workers
@@ -159,6 +156,8 @@ class Coordinator:
         self._interrupted = unfinished_tasks(directory.path)
         self._interrupted |= {note.task for note in self.stopped.unchecked()}
         self._started = set(self.results.by_task)
+        for number in self._started | self._interrupted:
+            self.planner.plan_beyond(number)
         self.under_way: list[tuple[Job, float]] = []
         """The jobs that workers have, each with the ``elapsed_s`` at which it began."""
         self._startup = StartupTracker(self.tasks, self.results)
@@ -300,6 +299,7 @@ class Coordinator:
     def _run_tasks(self) -> None:
         self._admitted = self._admit_tasks()
         total = sum(not task.is_startup_check for task in pending_tasks(self.tasks, self.results))
+        total += self.planner.unplanned_count
         self._run_phase("running", _PollingIterator(self._next_job), total)
 
     def _next_job(self) -> Job | None:
@@ -310,6 +310,8 @@ class Coordinator:
             return self._urgent_shrink()
 
         self._started.add(task.number)
+        if self.planner.plan_beyond(task.number):
+            self._admitted = self._admit_tasks()
         self._shares.on_start(task)
         limit_s = self.spec.budget.seconds
         return RunJob(

@@ -47,7 +47,9 @@ from hearsay.worlds.world_choice import can_simulate, planted_bugs
 DEFAULT_CANARY: Final = "stale-read"
 NO_CANARY: Final = "none"
 TASKS_MAX: Final = 1_000_000
-"""A file that asks for more runs is refused, since all are planned in memory; a guess."""
+"""A file that asks for more runs is refused, since all results stay in memory; a guess."""
+BATCH_RUNS: Final = 10_000
+"""About this many runs of each matrix are planned at a time; each takes a kilobyte."""
 RANDOM_RUNS_MAX: Final = 10_000
 """Without a file, a campaign plans a run for each of its seconds, but no more than this many."""
 
@@ -297,9 +299,9 @@ def first_seed(spec: Spec, first_fresh_seed: int) -> int | None:
 
 
 def tasks_of(
-    spec: Spec, first_fresh_seed: int, choices: Sequence[Choices] = ()
+    spec: Spec, first_fresh_seed: int, choices: Sequence[Choices] = (), batch: int = 0
 ) -> tuple[Task, ...]:
-    """Return all runs, those of each ``[[matrix]]`` table in the order in which to make them.
+    """Return a batch of runs, those of each ``[[matrix]]`` in the order in which to make them.
 
     Within a table, every combination of options gets its first seed before any gets its second. So
     a campaign that runs out of time has tried as many combinations as possible.
@@ -308,21 +310,42 @@ def tasks_of(
         first_fresh_seed: The first seed for a matrix that asks for fresh seeds, which differ from
             one campaign to the next.
         choices: The result of ``choices_of``.
+        batch: The index of the batch.  Most campaigns have only the first; see ``BATCH_RUNS``.
     """
     tasks: list[Task] = []
     for number, matrix in enumerate(spec.matrix):
-        seeds = _seeds(matrix.seeds, first_fresh_seed)
+        size = _seeds_per_batch(matrix)
+        seeds = _seeds(matrix.seeds, first_fresh_seed)[batch * size : (batch + 1) * size]
+        if not seeds:
+            continue
         if _is_random(matrix):
             runs = _random_tasks(number, seeds, choices)
         else:
             runs = _listed_tasks(matrix, seeds)
         tasks += (replace(task, matrix=number) for task in runs)
 
+    if batch == 0:
+        tasks += _startup_tasks(choices, first_fresh_seed)
+    return tuple(replace(task, number=number) for number, task in enumerate(tasks))
+
+
+def _startup_tasks(choices: Sequence[Choices], seed: int) -> Iterator[Task]:
     for index, own_choices in enumerate(choices):
         for sampled in startup_checks(own_choices):
-            check = sampled_task(choices, index, sampled, first_fresh_seed)
-            tasks.append(replace(check, is_startup_check=True))
-    return tuple(replace(task, number=number) for number, task in enumerate(tasks))
+            yield replace(sampled_task(choices, index, sampled, seed), is_startup_check=True)
+
+
+def seeds_after(matrix: Matrix, batch: int) -> int:
+    """Return how many seeds of ``matrix`` are left for the batches after this one."""
+    return len(_seeds(matrix.seeds, 0)[(batch + 1) * _seeds_per_batch(matrix) :])
+
+
+def _seeds_per_batch(matrix: Matrix) -> int:
+    return math.ceil(BATCH_RUNS / _combination_count(matrix))
+
+
+def _combination_count(matrix: Matrix) -> int:
+    return math.prod(len(axis.values) for axis in _axes(matrix))
 
 
 def combinations(matrix: Matrix) -> list[GivenOptions]:
@@ -497,8 +520,7 @@ def _spec_errors(spec: Spec) -> Iterator[tuple[FieldPath, str]]:
         for field, problem in _matrix_errors(matrix):
             yield ("matrix", number, field), problem
 
-        combination_count = math.prod(len(axis.values) for axis in _axes(matrix))
-        total += len(_seeds(matrix.seeds, 0)) * combination_count
+        total += len(_seeds(matrix.seeds, 0)) * _combination_count(matrix)
         if total > TASKS_MAX:
             problem = f"brings the total to {total:,} runs, more than {TASKS_MAX:,}"
             yield ("matrix", number, "seeds"), problem

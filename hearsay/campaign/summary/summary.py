@@ -232,6 +232,7 @@ def summarize(
     ended: str,
     seconds: float,
     tests: Mapping[int, str] | None = None,
+    unplanned: Iterable[tuple[Task, int]] = (),
     unfinished: Iterable[int] = (),
     stopped: Sequence[StoppedRun] = (),
     error: tuple[str, ExitCode] | None = None,
@@ -239,10 +240,12 @@ def summarize(
     """Return the summary of a campaign that has ended or was interrupted.
 
     ``tests`` has the path of each group's pytest file, by the task number of its first run.
+    ``unplanned`` counts the runs beyond ``tasks``, as ``Planner.unplanned`` does.
     ``error`` has the message and the exit code of the error that has ended the campaign.
     """
     planned = planned_tasks(tasks, results)
-    table = summary_table(planned, results)
+    missing = [(task, count) for task, count in unplanned if not task.is_extra]
+    table = summary_table(planned, results, missing)
     reasons = (
         *_error_reasons(error),
         *inconclusive_reasons(record, tasks, results, end_reason, table),
@@ -268,7 +271,7 @@ def summarize(
         ending=end_reason,
         verdict=KNOWN if code is ExitCode.VALID and counts[KNOWN] else _VERDICT_BY_EXIT_CODE[code],
         exit_code=code,
-        tasks=len(planned),
+        tasks=len(planned) + sum(count for _, count in missing),
         left_out=tuple(
             f"matrix {task.matrix + 1}: {task.user_options}" for task in _left_out(tasks, results)
         ),

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections import Counter
+from collections import Counter, defaultdict
 from collections.abc import Iterable, Sequence
 from typing import Final, NamedTuple
 
@@ -42,13 +42,19 @@ class SummaryRow(Struct, frozen=True, kw_only=True):
         return sum(self.counts.values()) - self.counts[NOT_RUN]
 
 
-def summary_table(tasks: Sequence[Task], results: CampaignResults) -> tuple[SummaryRow, ...]:
-    """Return the rows of the summary table, sorted; tasks without a result count as "not run"."""
-    rows: dict[_RowKey, dict[str, int]] = {}
+def summary_table(
+    tasks: Sequence[Task], results: CampaignResults, unplanned: Iterable[tuple[Task, int]] = ()
+) -> tuple[SummaryRow, ...]:
+    """Return the rows of the summary table, sorted; tasks without a result count as "not run".
+
+    So do the ``unplanned`` runs, each of which stands for the given number of runs like it.
+    """
+    rows = defaultdict[_RowKey, dict[str, int]](lambda: dict.fromkeys((*VERDICTS, NOT_RUN), 0))
     for task in tasks:
         result = results.by_task.get(task.number)
-        counts = rows.setdefault(_row_key(task, result), dict.fromkeys((*VERDICTS, NOT_RUN), 0))
-        counts[NOT_RUN if result is None else result.verdict] += 1
+        rows[_row_key(task, result)][NOT_RUN if result is None else result.verdict] += 1
+    for task, count in unplanned:
+        rows[_row_key(task, None)][NOT_RUN] += count
     return tuple(SummaryRow(**key._asdict(), counts=rows[key]) for key in sorted(rows))
 
 

@@ -172,6 +172,7 @@ class CampaignEnd:
             ended=utc_now().strftime("%Y-%m-%dT%H:%M:%SZ"),
             seconds=coordinator.elapsed_s,
             tests=self._write_tests(),
+            unplanned=coordinator.planner.unplanned,
             unfinished=coordinator.unfinished,
             stopped=list(coordinator.stopped.summary(coordinator.unfinished, self.results)),
             error=self._errors[0] if has_own_error else None,

@@ -62,6 +62,7 @@ class CampaignProgress:
         before, limit_s = coordinator.results.by_task, coordinator.spec.budget.seconds
         self._counts.update(result.verdict for result in before.values())
         count = sum(not task.is_startup_check for task in coordinator.tasks)
+        count += coordinator.planner.unplanned_count
         size = (
             f"Making {format_count(count, 'run')}"
             if limit_s is None

@@ -23,6 +23,7 @@ def coordinator_with(limit_s: int | None) -> Mock:
         elapsed_s=0, tasks=(), results=CampaignResults(), under_way=[], is_winding_down=False
     )
     coordinator.spec.budget = CampaignBudget(seconds=limit_s)
+    coordinator.planner.unplanned_count = 0
     return coordinator
 
 
