@@ -11,10 +11,15 @@ from hashlib import file_digest
 from io import BufferedReader
 from pathlib import Path
 from threading import get_ident
+from typing import Final
 
 import msgspec
 
+from hearsay.base import saved_text
 from hearsay.base.errors import BadInput, EnvironmentFailure, HearsayError
+
+SAVED_FILE_BYTES_MAX: Final = 4 * 2**20
+"""The largest file that ``read_saved_text`` reads; TOML of this size takes seconds to parse."""
 
 
 def short_path(path: Path) -> Path:
@@ -63,6 +68,23 @@ def read_input(path: Path) -> bytes:
     """Return the contents of a file, as ``open_input`` opens it; raise ``OSError``."""
     with open_input(path) as file:
         return file.read()
+
+
+def read_saved_text(path: Path) -> str:
+    """Return the text of a file that a person has saved, such as a schedule.
+
+    Raises:
+        BadInput: The file cannot be read, is too large, or is not UTF-8; the message names it.
+    """
+    with wrap_os_errors(path, BadInput), open_input(path) as file:
+        content = file.read(SAVED_FILE_BYTES_MAX + 1)
+    if len(content) > SAVED_FILE_BYTES_MAX:
+        raise BadInput(f"{path}: the file is larger than {SAVED_FILE_BYTES_MAX // 2**20} MiB")
+
+    try:
+        return saved_text.decode(content)
+    except saved_text.NotText as error:
+        raise BadInput(f"{path}:{error.location.line}: {error.problem}") from error
 
 
 def digest_of(path: Path) -> str:

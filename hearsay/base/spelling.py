@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import unicodedata
 from collections.abc import Iterable
 from difflib import get_close_matches
 from string import digits
@@ -9,6 +10,34 @@ from typing import Final
 
 _SIMILARITY_MIN: Final = 0.7
 """The default of difflib, 0.6, takes "explode" for a misspelling of "replace"."""
+
+
+_QUOTED_CHARS_MAX: Final = 20
+_LOOKALIKES: Final = {
+    "Pi": 'type " instead',
+    "Pf": 'type " instead',
+    "Zs": "type a plain space instead",
+    "Pd": "type - instead",
+    "Cf": "delete it",
+}
+"""The advice for each category of Unicode that word processors and web pages put into text."""
+
+
+def explain_syntax_error(problem: str, text: str, offset: int) -> str:
+    """Add to a parser's ``problem`` what stands at ``offset``, such as a curly quote."""
+    if not text.strip():
+        return "the file is empty"
+
+    start = text.rfind("\n", 0, offset) + 1
+    # The error of `kind = "kill”` is at the end of the line, so look before the offset, too.
+    for character in reversed(text[start : offset + 1]):
+        advice = _LOOKALIKES.get(unicodedata.category(character))
+        if advice and not character.isascii():
+            name = unicodedata.name(character).lower()
+            return f"{problem}; the line has U+{ord(character):04X} ({name}), so {advice}"
+
+    found = text[offset : offset + _QUOTED_CHARS_MAX].partition("\n")[0]
+    return f"{problem}; found {found!r}" if found else problem
 
 
 def not_one_of(name: str, known: Iterable[str]) -> str:

@@ -12,21 +12,24 @@ from math import isfinite
 from typing import Any, Final
 
 from hearsay.base.names import FieldPath
+from hearsay.base.spelling import explain_syntax_error
 
 NUMBER_MAX: Final = 2**63 - 1
+DEPTH_MAX: Final = 64
+_TOO_DEEP: Final = f"values are nested deeper than {DEPTH_MAX} levels"
+
+# The patterns do not backtrack (*+ and ++), so that they take linear time on any file.
+_DEEP_KEY: Final = re.compile(rf"""^[ \t\[]*+(?:[\w \t"'-]++\.){{{DEPTH_MAX}}}""", re.MULTILINE)
+"""Matches the beginning of a line such as ``a.a.a.a`` with too many parts."""
 
 # If tomllib fails without naming a line, these two find the likely one.
 _LONG_NUMBER: Final = re.compile(r"\d{100}")
-_DEEP_NESTING: Final = re.compile(r"([\[{.][^\[{.\n]*){50}")
+_DEEP_NESTING: Final = re.compile(rf"^(?:[^\[{{.\n]*+[\[{{.]){{{DEPTH_MAX}}}", re.MULTILINE)
 
-_SYNTAX_ERROR: Final = re.compile(
-    r"(?P<problem>.*) \(at (?:line (?P<line>\d+), column \d+|end of document)\)"
-)
-"""Matches tomllib's message, such as "Invalid value (at line 3, column 7)"."""
-_HEADER: Final = re.compile(r"\s*(?P<brackets>\[\[?)\s*(?P<name>[^\[\]]+?)\s*\]\]?\s*(?:#.*)?")
+_HEADER: Final = re.compile(r"\s*+(?P<brackets>\[\[?)(?P<name>[^\[\]]++)\]\]?\s*+(?:#.*)?")
 """Matches a line such as ``[budget]`` or ``[[fault]]  # The first.``"""
 _KEY: Final = re.compile(
-    r"""\s*(?P<name>(?:[\w-]+|"[^"]*"|'[^']*')(?:\s*\.\s*(?:[\w-]+|"[^"]*"))*)\s*="""
+    r"""\s*+(?P<name>(?:[\w-]++|"[^"]*+"|'[^']*+')(?:\s*+\.\s*+(?:[\w-]++|"[^"]*+"))*+)\s*+="""
 )
 """Matches the beginning of a line such as ``nodes = 3`` or ``set."log keep" = 0``."""
 
@@ -48,45 +51,41 @@ def parse(text: str) -> dict[str, Any]:
     """Read a TOML document whose numbers are all finite and have at most 64 bits.
 
     Raises:
-        MalformedToml: The text is not valid TOML, or a number is out of range.
+        MalformedToml: The text is not valid TOML, is nested too deeply, or has a number that is out
+            of range.
     """
+    # tomllib needs seconds for a small file whose keys have hundreds of parts.
+    if _DEEP_KEY.search(text):
+        raise MalformedToml(_line_with(_DEEP_KEY, text), (), _TOO_DEEP)
     try:
         document = tomllib.loads(text)
-        numbers = list(_numbers(document, ()))
     except tomllib.TOMLDecodeError as error:
-        raise _syntax_error(str(error), text) from error
+        raise MalformedToml(
+            error.lineno, (), explain_syntax_error(error.msg, text, error.pos)
+        ) from error
     except ValueError as error:  # Python refuses numbers with thousands of digits.
         raise MalformedToml(
             _line_with(_LONG_NUMBER, text), (), "a number has too many digits to fit in 64 bits"
         ) from error
     except RecursionError as error:
-        raise MalformedToml(
-            _line_with(_DEEP_NESTING, text), (), "values are nested too deeply"
-        ) from error
+        raise MalformedToml(_line_with(_DEEP_NESTING, text), (), _TOO_DEEP) from error
 
-    for field, number in numbers:
-        if isinstance(number, int) and abs(number) > NUMBER_MAX:
+    for field, value in _values(document, ()):
+        if len(field) > DEPTH_MAX:
+            raise MalformedToml(line_of(text, field), (), _TOO_DEEP)
+        if isinstance(value, int) and abs(value) > NUMBER_MAX:
             raise MalformedToml(line_of(text, field), field, "the number exceeds 64 bits")
-        if isinstance(number, float) and not isfinite(number):
-            raise MalformedToml(line_of(text, field), field, f"{number} is not finite")
+        if isinstance(value, float) and not isfinite(value):
+            raise MalformedToml(line_of(text, field), field, f"{value} is not finite")
     return document
 
 
-def _syntax_error(message: str, text: str) -> MalformedToml:
-    found = _SYNTAX_ERROR.fullmatch(message)
-    if found is None:
-        return MalformedToml(1, (), message)
-    if found["line"] is None:  # The error is at the end of the document.
-        return MalformedToml(text.count("\n") + 1, (), found["problem"])
-    return MalformedToml(int(found["line"]), (), found["problem"])
-
-
-def _numbers(value: object, path: FieldPath) -> Iterator[tuple[FieldPath, int | float]]:
-    if isinstance(value, int | float):
-        yield path, value
-    elif isinstance(value, dict | list):
+def _values(value: object, path: FieldPath) -> Iterator[tuple[FieldPath, object]]:
+    """Yield ``value`` and then all that it contains, each with its key path."""
+    yield path, value
+    if isinstance(value, dict | list):
         for name, part in value.items() if isinstance(value, dict) else enumerate(value):
-            yield from _numbers(part, (*path, name))
+            yield from _values(part, (*path, name))
 
 
 def _line_with(pattern: re.Pattern[str], text: str) -> int:
@@ -111,7 +110,7 @@ def _key_paths(text: str) -> Iterator[tuple[int, FieldPath]]:
     """
     table: FieldPath = ()
     last_index: dict[FieldPath, int] = {}
-    for number, line in enumerate(text.splitlines(), start=1):
+    for number, line in enumerate(text.split("\n"), start=1):
         if header := _HEADER.fullmatch(line):
             table = _table_path(_split_key(header["name"]), last_index)
             if header["brackets"] == "[[":

@@ -48,6 +48,8 @@ DEFAULT_CANARY: Final = "stale-read"
 NO_CANARY: Final = "none"
 TASKS_MAX: Final = 1_000_000
 """A file that asks for more runs is refused, since all results stay in memory; a guess."""
+COMBINATIONS_MAX: Final = 10_000
+"""A matrix with more combinations of options is refused, since each is checked at the start."""
 BATCH_RUNS: Final = 10_000
 """About this many runs of each matrix are planned at a time; each takes a kilobyte."""
 RANDOM_RUNS_MAX: Final = 10_000
@@ -520,7 +522,10 @@ def _spec_errors(spec: Spec) -> Iterator[tuple[FieldPath, str]]:
         for field, problem in _matrix_errors(matrix):
             yield ("matrix", number, field), problem
 
-        total += len(_seeds(matrix.seeds, 0)) * _combination_count(matrix)
+        if (count := _combination_count(matrix)) > COMBINATIONS_MAX:
+            problem = f"has {count:,} combinations of options, more than {COMBINATIONS_MAX:,}"
+            yield ("matrix", number), problem
+        total += len(_seeds(matrix.seeds, 0)) * count
         if total > TASKS_MAX:
             problem = f"brings the total to {total:,} runs, more than {TASKS_MAX:,}"
             yield ("matrix", number, "seeds"), problem

@@ -9,7 +9,7 @@ import msgspec
 
 from hearsay.base.durations import parse_duration
 from hearsay.base.errors import BadInput
-from hearsay.base.files import read_input
+from hearsay.base.files import read_saved_text
 from hearsay.base.names import FieldPath
 from hearsay.base.toml_lines import MalformedToml, line_of, parse
 from hearsay.histories.journal.validation import parse_validation_error
@@ -21,12 +21,7 @@ class TomlFile:
     def __init__(self, path: Path) -> None:
         """Read the file; raise ``BadInput`` if that fails."""
         self.path = path
-        try:
-            self.text = read_input(path).decode()
-        except OSError as error:
-            raise BadInput(f"{path}: {error.strerror}") from error
-        except UnicodeDecodeError as error:
-            raise BadInput(f"{path}: not UTF-8: {error}") from error
+        self.text = read_saved_text(path)
 
     def decode[Value](self, kind: type[Value], durations: Iterable[tuple[str, str]] = ()) -> Value:
         """Decode the file as the type ``kind``; raise ``BadInput`` if it is malformed.

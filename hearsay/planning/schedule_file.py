@@ -5,8 +5,8 @@ from __future__ import annotations
 from collections.abc import Sequence
 from pathlib import Path
 
-from hearsay.base.errors import BadOption
-from hearsay.base.files import read_input
+from hearsay.base.errors import BadInput, BadOption
+from hearsay.base.files import read_saved_text
 from hearsay.base.names import NodeId
 from hearsay.nemesis.errors import MalformedSchedule
 from hearsay.nemesis.kinds.catalogue import Catalogue
@@ -24,17 +24,21 @@ def load_schedule(name: str, nodes: Sequence[NodeId], catalogue: Catalogue) -> S
     """
     file = Path(name)
     try:
-        text = read_input(file)
-        if file.suffix == ".json":
-            stored = schedule.decode(text)
+        text = read_saved_text(file)
+    except BadInput as error:
+        raise BadOption("--schedule", str(error)) from error
+    # A script that has failed leaves an empty file, and a run without faults would then pass.
+    if not text.strip():
+        raise BadOption("--schedule", f"{name} is empty; for no faults, use --faults none")
+
+    is_json = file.suffix.lower() == ".json"
+    try:
+        if is_json:
+            stored = schedule.decode(text.encode())
             check_against_cluster(stored, nodes)
             catalogue.check(stored)
             return stored
-        return toml_schedule.read(text.decode(), nodes, catalogue)
-    except OSError as error:
-        raise BadOption("--schedule", f"{name}: {error.strerror}") from error
-    except UnicodeDecodeError as error:
-        raise BadOption("--schedule", f"{name}: not UTF-8 at byte {error.start}") from error
+        return toml_schedule.read(text, nodes, catalogue)
     except MalformedSchedule as error:
-        separator = ": " if file.suffix == ".json" else ":"
+        separator = ": " if is_json else ":"
         raise BadOption("--schedule", f"{name}{separator}{error}") from error

@@ -23,8 +23,8 @@ def find_configuration(configuration: Path | None, data: Path) -> Configuration:
     """Read the file ``configuration``, or else the one in ``data`` or the current directory.
 
     Raises:
-        BadInput: There is no such file.
-        ConfigurationError: The file cannot be read or is wrong.
+        BadInput: There is no such file, or it cannot be read.
+        ConfigurationError: The file is wrong.
     """
     file = configuration or next(filter(Path.exists, (data / FILE_NAME, Path(FILE_NAME))), None)
     if file is None:

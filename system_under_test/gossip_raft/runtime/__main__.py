@@ -10,6 +10,7 @@ import random
 import sys
 from pathlib import Path
 
+from hearsay.base.errors import BadInput
 from hearsay.base.names import NodeId
 from hearsay.system_under_test.gossip_raft.runtime.configuration import load_configuration
 from hearsay.system_under_test.gossip_raft.runtime.disk.storage import DataDirectory
@@ -35,7 +36,7 @@ def main() -> ChildExitCode:
         if arguments.parent is not None:
             die_with_parent(arguments.parent)
         return asyncio.run(_serve(arguments))
-    except ConfigurationError as error:
+    except (BadInput, ConfigurationError) as error:
         return fail(error, ChildExitCode.CONFIGURATION)
     except LiveError as error:
         return fail(error, ChildExitCode.ENVIRONMENT)

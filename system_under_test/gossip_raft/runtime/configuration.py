@@ -21,16 +21,19 @@ from __future__ import annotations
 
 import json
 import re
+from collections import Counter
 from collections.abc import Collection, Iterator, Mapping
 from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any, Final, NoReturn
 
 from hearsay.base.errors import BadField
+from hearsay.base.files import read_saved_text
 from hearsay.base.names import NodeId
-from hearsay.base.spelling import not_one_of, suggest_choices
+from hearsay.base.spelling import explain_syntax_error, not_one_of, suggest_choices
 from hearsay.base.stored_data import formats
 from hearsay.base.stored_data.format import VERSION_FIELD, UnknownVersion
+from hearsay.base.toml_lines import NUMBER_MAX
 from hearsay.base.units import MS
 from hearsay.system_under_test.gossip_raft.core.config import (
     HeartbeatMode,
@@ -171,15 +174,10 @@ def load_configuration(file: Path) -> Configuration:
     """Read a configuration file.
 
     Raises:
-        ConfigurationError: The file cannot be read or is not a valid configuration.
+        BadInput: The file cannot be read as text.
+        ConfigurationError: It is not a valid configuration.
     """
-    try:
-        text = file.read_text(encoding="utf-8")
-    except OSError as error:
-        raise ConfigurationError(file, "", f"cannot be read: {error.strerror}") from error
-    except UnicodeDecodeError as error:
-        raise ConfigurationError(file, "", f"not UTF-8 at byte {error.start}") from error
-    return parse_configuration(text, file)
+    return parse_configuration(read_saved_text(file), file)
 
 
 def parse_configuration(text: str, file: Path) -> Configuration:
@@ -299,16 +297,24 @@ def _parse_json(text: str, file: Path) -> object:
     def refuse_repeated_names(pairs: list[tuple[str, object]]) -> dict[str, object]:
         fields = dict(pairs)
         if len(fields) != len(pairs):
-            names = [name for name, _ in pairs]
-            repeated = next(name for name in names if names.count(name) > 1)
+            [(repeated, _)] = Counter(name for name, _ in pairs).most_common(1)
             raise ConfigurationError(file, repeated, "is given twice")
         return fields
 
+    def parse_integer(digits: str) -> int:
+        # Python refuses to convert thousands of digits, so their number is tested first.
+        if len(digits) > len(str(-NUMBER_MAX)) or abs(int(digits)) > NUMBER_MAX:
+            raise ConfigurationError(file, "", f"the number {digits:.20}... exceeds 64 bits")
+        return int(digits)
+
     try:
-        return json.loads(text, object_pairs_hook=refuse_repeated_names)
+        return json.loads(text, object_pairs_hook=refuse_repeated_names, parse_int=parse_integer)
     except json.JSONDecodeError as error:
         where = f"line {error.lineno}, column {error.colno}"
-        raise ConfigurationError(file, "", f"not JSON: {where}: {error.msg}") from error
+        problem = explain_syntax_error(error.msg, text, error.pos)
+        raise ConfigurationError(file, "", f"not JSON: {where}: {problem}") from error
+    except RecursionError as error:
+        raise ConfigurationError(file, "", "values are nested too deeply") from error
 
 
 def _in_todays_format(document: object, file: Path) -> object:

@@ -129,7 +129,7 @@ def test_without_a_time_all_is_healed_when_the_last_fault_ends() -> None:
         ("at = 4.5", "at = 1e308", "11: at: 1e+308 is longer than 168 hours"),
         ("at = 4.5", "at = -1e308", "11: at: -1e+308 is longer than"),
         ("at = 4.5", f"at = 1{5000 * '0'}", "11: a number has too many digits"),
-        ("at = 4.5", f"at = {5000 * '['}", "11: values are nested too deeply"),
+        ("at = 4.5", f"at = {5000 * '['}", "11: values are nested deeper than 64 levels"),
         ('"30 ms"', f'"1{400 * "0"} s"', "21: latency: '1000"),
         ("times = 3", "times = 1000000000", "29: times: 1000000000 is too many; a schedule may"),
         ("times = 3", "times = true", "29: times: True is not a positive whole number"),

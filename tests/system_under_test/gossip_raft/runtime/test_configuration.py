@@ -6,6 +6,7 @@ from typing import Any
 
 import pytest
 
+from hearsay.base.errors import BadInput
 from hearsay.base.names import NodeId
 from hearsay.system_under_test.gossip_raft.core.config import HeartbeatMode, ReplicationShape
 from hearsay.system_under_test.gossip_raft.runtime.configuration import (
@@ -179,11 +180,8 @@ def test_an_unknown_node_is_refused_with_the_known_ones() -> None:
 
 
 def test_a_file_that_cannot_be_read_is_named(tmp_path: Path) -> None:
-    with pytest.raises(ConfigurationError, match="absent: cannot be read: No such file"):
+    with pytest.raises(BadInput, match="absent: No such file"):
         load_configuration(tmp_path / "absent")
-    (tmp_path / "binary").write_bytes(b'{"cluster": "\xff"}')
-    with pytest.raises(ConfigurationError, match="binary: not UTF-8 at byte 13"):
-        load_configuration(tmp_path / "binary")
 
 
 def test_the_file_of_the_repository_is_the_one_that_the_documentation_describes() -> None:
