@@ -30,8 +30,7 @@ def guess_unit(times: Sequence[float]) -> str | None:
     unit = date_unit(earliest)
     if unit and (latest - earliest) * 1000 < earliest:
         return unit
-    has_fractions = set(map(type, times)) != {int} and any(time % 1 for time in times)
-    return "s" if has_fractions else None
+    return "s" if any(time % 1 for time in times) else None
 
 
 def date_unit(time: float) -> str | None:
@@ -46,8 +45,6 @@ def to_nanos(times: Sequence[float], unit: str) -> list[int]:
     """Convert finite times from ``unit``, and count them from the start; see ``time_origin``."""
     nanos = TIME_UNITS[unit]
     origin = time_origin(min(times), nanos)
-    if (origin, nanos) == (0, 1):
-        return list(map(round, times))
     return [round((time - origin) * nanos) for time in times]
 
 

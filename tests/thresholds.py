@@ -37,7 +37,7 @@ THRESHOLDS: Final[dict[str, tuple[int, int]]] = {
     "checker.transactions.polygraph.visibility.VECTOR_CLOCK_TXNS_MIN": (0, _NEVER),
     "histories.formats.tools.jepsen_log._BATCH_LINES": (1, _NEVER),
     "histories.formats.syntax.text_file.BLOCK_BYTES": (64, 2**24),
-    "histories.formats.syntax.edn._CACHED_CHARS_MAX": (0, _NEVER),
+    "histories.formats.syntax.edn._CACHED_BYTES_MAX": (0, _NEVER),
     "histories.journal.lines._BLOCK_BYTES": (1, 2**24),
 }
 """The low and the high value of each threshold."""

@@ -18,7 +18,7 @@ from itertools import accumulate, chain, islice, zip_longest
 from operator import attrgetter, eq
 from statistics import median_low
 from types import NoneType
-from typing import Any, Final
+from typing import Any, Final, cast
 
 from msgspec import Struct
 from msgspec.structs import replace
@@ -192,24 +192,27 @@ def _convert_to_nanos(
 ) -> tuple[list[int], str | None, tuple[str, ...]]:
     """Return the entries' times in nanoseconds, their unit if known, and a note on a guess."""
     notes: tuple[str, ...] = ()
-    if not EXACT_KINDS.keys().isdisjoint(set(map(type, raw_times))):
+    kinds = set(map(type, raw_times))
+    earliest, latest = min(raw_times), max(raw_times)
+    if not kinds.isdisjoint(EXACT_KINDS):
         _refuse_mixed_kinds(entries, raw_times)
         if unit is not None:
             problem = f"is {_describe_kind(raw_times[0])}: leave out --time-unit"
             raise CodecError(problem, entries[0], "time")
         unit = "ns"
     else:
-        _refuse_mixed_units(entries, raw_times)
+        _refuse_mixed_units(entries, raw_times, earliest, latest)
     if unit is None:
-        unit = guess_unit(raw_times)
+        unit = guess_unit([earliest, latest] if kinds == {int} else raw_times)
         if unit and unit != "ns":
             notes = (unit_note(unit),)
 
-    times_ns = to_nanos(raw_times, unit or "ns")
-    latest = max(times_ns)
-    if latest + len(times_ns) >= FOREVER:  # ``_break_ties`` may add a nanosecond for each entry.
+    first_ns, last_ns = to_nanos([earliest, latest], unit or "ns")
+    is_converted = kinds == {int} and (first_ns, last_ns) == (earliest, latest)
+    times_ns = cast("list[int]", raw_times) if is_converted else to_nanos(raw_times, unit or "ns")
+    if last_ns + len(times_ns) >= FOREVER:  # ``_break_ties`` may add a nanosecond for each entry.
         problem = "is more than 292 years (2**63 ns) after the first entry"
-        raise CodecError(problem, entries[times_ns.index(latest)], "time")
+        raise CodecError(problem, entries[raw_times.index(latest)], "time")
     return times_ns, unit, notes
 
 
@@ -228,9 +231,10 @@ def _refuse_mixed_kinds(entries: Sequence[HistoryEntry], raw_times: Sequence[flo
             )
 
 
-def _refuse_mixed_units(entries: Sequence[HistoryEntry], raw_times: Sequence[float]) -> None:
+def _refuse_mixed_units(
+    entries: Sequence[HistoryEntry], raw_times: Sequence[float], earliest: float, latest: float
+) -> None:
     """Refuse a file in which one client wrote 1766700000, and another 1766700000123."""
-    earliest, latest = min(raw_times), max(raw_times)
     coarse, fine = date_unit(earliest), date_unit(latest)
     if coarse is None or fine is None or coarse == fine:
         return

@@ -86,13 +86,14 @@ class KeyNames:
         """Return the name of ``key``, which is the same at every call."""
         # Python takes 1, 1.0 and true for the same key, and cannot hash a list.
         exact = key if type(key) is int or type(key) is str else (to_edn(key),)
-        name = self._names.get(exact)
-        if name is None:
+        try:
+            return self._names[exact]
+        except KeyError:
             name = to_text(key)
-            while name in self._taken:
-                name += f" ({type(key).__name__})"
-            self._taken.add(name)
-            self._names[exact] = name
+        while name in self._taken:
+            name += f" ({type(key).__name__})"
+        self._taken.add(name)
+        self._names[exact] = name
         return name
 
 
@@ -389,20 +390,26 @@ def to_scalar(value: Data) -> Scalar:
 def to_elements(value: Data) -> Value:
     """Return a collection as a tuple, and a single value as it is."""
     if isinstance(value, list):
-        elements: tuple[Any, ...] = tuple(value)
-        try:
-            hash(elements)  # This is the fastest way to see that no element is a collection.
-        except TypeError:
-            return tuple(map(to_scalar, value))
-        return elements
+        return _as_tuple(value)
     if isinstance(value, dict):
         return tuple(to_edn([key, item]) for key, item in value.items())
     return value
 
 
+def _as_tuple(items: list[Data]) -> tuple[Any, ...]:
+    elements = tuple(items)
+    try:
+        hash(elements)  # This is the fastest way to see that no element is a collection.
+    except TypeError:
+        return tuple(map(to_scalar, items))
+    return elements
+
+
 def to_ordered_elements(value: Data, entry: HistoryEntry) -> Value:
     """Return what a read of a list saw; nil is the empty list.  Raises CodecError for a set."""
-    if type(value) is EdnSet and len(value) > 1:
+    if type(value) is list:
+        return _as_tuple(value)
+    if isinstance(value, EdnSet) and len(value) > 1:
         raise CodecError("a read of a list returns a set, which has no order", entry)
     return () if value is None else to_elements(value)
 

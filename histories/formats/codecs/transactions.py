@@ -55,6 +55,8 @@ UNREPORTED_READS: Final = LeftOut(
 
 _WRITE_STEPS: Final = ("w", "write", "insert", "update", "delete", "init")
 _READ_STEPS: Final = ("r", "read", "rp")  # "rp" is a predicate read.
+_WITHOUT_VALUE: Final = (*_READ_STEPS, "delete")
+"""These steps may leave out their value, as in ``[:r x]``."""
 _STEP_TYPES: Final = frozenset({list})
 _STEPS_WITH_ROWS: Final = ("rp", "init")
 """The steps whose value is a map from keys to values."""
@@ -196,7 +198,8 @@ class TxnCodec:
         if completed_store is None:
             completed_store = store
         steps = self._parse_steps(output, completion)
-        answered = self._answered(completed_store, steps, completion)
+        txn, answers = self._decode(completed_store, steps, completion, is_answered=True)
+        answered = DecodedOp(txn, ok_with(tuple(answers)))
         without_results = [["r", step[1], None] if step[0] == "r" else step for step in steps]
         if argument is None or (argument == without_results and store is completed_store):
             return (answered,)
@@ -212,18 +215,6 @@ class TxnCodec:
             yield from self._unknown_sql(store, steps, outcome, invocation)
         else:
             yield DecodedOp(txn, outcome)
-
-    def _answered(self, store: Data, steps: list[list[Data]], entry: HistoryEntry) -> DecodedOp:
-        """Return the operation for the steps of a completion."""
-        if "write" in self.writes:
-            steps = [part for step in steps for part in _with_implied_read(step)]
-        txn = self._txn(store, steps, entry)
-        answers = [
-            self._rows(store, step, entry) if step[0] == "rp" else self._read_value(step, entry)
-            for step in steps
-            if step[0] in _READ_STEPS
-        ]
-        return DecodedOp(txn, ok_with(tuple(answers)))
 
     def _compare_steps(
         self, invocation: HistoryEntry, completion: HistoryEntry
@@ -286,38 +277,52 @@ class TxnCodec:
         yield from (DecodedOp(self._txn(store, [step], entry), outcome) for step in uncertain)
 
     def _txn(self, store: Data, steps: list[list[Data]], entry: HistoryEntry) -> Txn:
+        txn, _ = self._decode(store, steps, entry, is_answered=False)
+        return txn
+
+    def _decode(
+        self, store: Data, steps: list[list[Data]], entry: HistoryEntry, *, is_answered: bool
+    ) -> tuple[Txn, list[Value]]:
+        """Return the transaction of these steps, and the answers if they are a completion's."""
         name = self.keys.of if store is None else partial(self._name, store)
         micro: list[MicroOp] = []
+        answers: list[Value] = []
+        read_value = self._read_value if "write" in self.writes else to_ordered_elements
         for step in steps:
-            match step:
-                case ["r" | "read", key, _] | ["r" | "read", key]:
-                    micro.append(Read(name(key)))
+            match step if len(step) != 2 or step[0] not in _WITHOUT_VALUE else [*step, None]:
                 case ["append", key, element] if "append" in self.writes:
                     micro.append(Append(name(key), to_scalar(element)))
+                case ["r" | "read", key, value]:
+                    micro.append(Read(name(key)))
+                    if is_answered:
+                        answers.append(read_value(value, entry))
+                case ["insert", key, value] if is_answered and "write" in self.writes:
+                    # An insert that is done has also found its key absent.
+                    micro += (Read(name(key)), Write(name(key), to_scalar(value)))
+                    answers.append(None)
                 case ["w" | "write" | "insert" | "update", key, value] if "write" in self.writes:
                     micro.append(Write(name(key), to_scalar(value)))
-                case ["delete", key] | ["delete", key, None] if "write" in self.writes:
+                case ["delete", key, None] if "write" in self.writes:
                     micro.append(Write(name(key), None))
-                case ["rp", predicate] | ["rp", predicate, _] if self.has_only_registers:
+                case ["rp", predicate, rows] if self.has_only_registers:
                     micro.append(_scan(store, predicate))
+                    if is_answered:
+                        answers.append(self._rows(store, rows, entry))
                 case _:
                     known = " or ".join(_STEP_SYNTAX[write] for write in ("read", *self.writes))
                     problem = f"{to_edn(step)[:60]} is not a possible step; use {known}"
                     raise CodecError(problem, entry)
-        return Txn(DEFAULT_STORE if store is None else self.keys.of(store), tuple(micro))
+        return Txn(DEFAULT_STORE if store is None else self.keys.of(store), tuple(micro)), answers
 
-    def _read_value(self, step: list[Data], entry: HistoryEntry) -> Value:
-        """Return what a read saw: the elements of a list, or the one value of a register."""
-        value = step[2] if len(step) > 2 else None
-        if "write" not in self.writes:
-            return to_ordered_elements(value, entry)
+    def _read_value(self, value: Data, _entry: HistoryEntry) -> Value:
+        """Return what a read saw, if keys may be registers."""
         # Where lists and registers are mixed, only a vector is taken for a list of elements.
         is_whole = "append" not in self.writes or isinstance(value, EdnSet | dict)
         return to_scalar(value) if is_whole else to_elements(value)
 
-    def _rows(self, store: Data, step: list[Data], entry: HistoryEntry) -> Value:
+    def _rows(self, store: Data, rows: Data, entry: HistoryEntry) -> Value:
         """Return the answer to a predicate read, in the form that ``Scan`` has."""
-        if len(step) < 3 or not isinstance(rows := step[2], dict):
+        if not isinstance(rows, dict):
             raise CodecError("a predicate read must return a map from keys to values", entry)
         names = (self._name(store, self.file.row_key(key)) for key in rows)
         pairs = zip(names, map(to_scalar, rows.values()), strict=True)
@@ -387,7 +392,7 @@ def _scan(store: Data, predicate: Data) -> Scan:
 
 def _with_implied_read(step: list[Data]) -> tuple[list[Data], ...]:
     """Return the steps that a completed step stands for: an insert also found its key absent."""
-    return (["r", step[1], None], step) if len(step) > 1 and step[0] == "insert" else (step,)
+    return (["r", step[1], None], step) if step[0] == "insert" else (step,)
 
 
 def _writes_of(txn: Txn) -> tuple[MicroOp, ...]:
@@ -423,7 +428,7 @@ def _raw_steps(entry: HistoryEntry) -> Iterator[tuple[Data, Data, Data]]:
 def _split_store(entry: HistoryEntry) -> tuple[Data, Data]:
     """Return the store of a transaction (``None`` if it names none), and its steps."""
     match entry.value:
-        case [_] | [_, _, _, *_] | [[str(), *_], [str(), *_]]:  # Nearly always, these are steps.
+        case [_] | [_, _, _, *_] | [[_, _, _], [str(), _, _]]:  # Nearly always, these are steps.
             return entry.key, entry.value
         case [store, [] | [list(), *_] | dict() as steps]:  # [3 [[:r x nil]]]
             return store, steps

@@ -106,7 +106,7 @@ class _ChunkParser(Struct):
         """Remove the complete values from ``text`` and return them; ``None`` if it has none yet."""
         text = self.parsable()
         nesting = Nesting(text)
-        if nesting.is_too_deep():
+        if self.is_json and nesting.is_too_deep():  # The parser of EDN counts the levels itself.
             raise _first_error(text, "values are nested too deeply")
         if end := nesting.last_end():
             return self.take(text[:end])

@@ -9,6 +9,7 @@ The maps are EDN or JSON:
 from __future__ import annotations
 
 from collections.abc import Iterable, Mapping
+from operator import itemgetter
 from typing import Any, Final
 
 from hearsay.histories.formats.codecs.base import to_text
@@ -27,9 +28,10 @@ from hearsay.histories.formats.transcript import NO_PROCESS_NOTE, Transcript
 NEMESIS: Final = "nemesis"
 
 _USUAL_ROLES: Final = ("process", "type", "f", "value", "time", "index")
-ENTRY_ROLES: Final = (*_USUAL_ROLES, "key", "error", "node", "exception", "final", "result")
-_USUAL_FIELDS: Final = frozenset(_USUAL_ROLES)
-_JEPSENS_FIELDS: Final = _USUAL_FIELDS | {"key", "error", "node", "exception"}
+_ROLES: Final = (*_USUAL_ROLES, "key", "error", "node", "exception", "final", "result")
+_USUAL_COUNT: Final = len(_USUAL_ROLES)
+_usual_values: Final = itemgetter(*_USUAL_ROLES)
+_JEPSENS_FIELDS: Final = frozenset({*_USUAL_ROLES, "key", "error", "node", "exception"})
 """A record with only these names needs no translation."""
 _IGNORED: Final = frozenset({"op-index", "debug", "client"})
 """Jepsen and its tests add these fields without changing what an entry means."""
@@ -45,46 +47,73 @@ def transcript_of(maps: Iterable[tuple[int, Data]], renames: Mapping[str, str]) 
     Raises:
         MalformedRecord: A map is not what Jepsen writes.
     """
-    entries: list[HistoryEntry] = []
-    nemesis: list[HistoryEntry] = []
-    clients = _Clients()
-    # The meaning of each spelling. These also let all entries share one copy of each text.
-    types: dict[Any, str] = {}
-    functions: dict[Any, str] = {}
-
-    # This loop runs for every line of a file, so it calls no helper for an ordinary entry.
+    reader = _Reader(renames)
+    entries, types, functions = reader.entries, reader.types, reader.functions
     record: Any
     for number, record in maps:
-        is_usual = type(record) is dict and _USUAL_FIELDS.issuperset(record)
-        fields, layout = record, None
-        if not (is_usual or (type(record) is dict and _JEPSENS_FIELDS.issuperset(record))):
-            layout = layout_of(record, ENTRY_ROLES, number)
-            fields = layout.by_role(record)
+        # This runs for every line of a file. Most have just the usual fields, in known spellings.
+        try:
+            process, kind, f, value, time, index = _usual_values(record)
+            entry = HistoryEntry(number, process, types[kind], functions[f], value, time, index)
+        except KeyError, TypeError:
+            reader.add(record, number)
+            continue
+        if len(record) == _USUAL_COUNT and type(process) is int and 0 <= process <= PROCESS_MAX:
+            entries.append(entry)
+        else:
+            reader.add(record, number)
 
-        process = fields.get("process")
+    if reader.clients.named:
+        assign_process_ids(entries)
+    notes = (NO_PROCESS_NOTE,) if reader.clients.has_anonymous else ()
+    return Transcript(entries, reader.nemesis, notes=notes)
+
+
+class _Reader:
+    """Collects the entries of one file.
+
+    ``types`` and ``functions`` have the meaning of each spelling so far. They also let all entries
+    share one copy of each text.
+    """
+
+    def __init__(self, renames: Mapping[str, str]) -> None:
+        self._renames = renames
+        self.entries: list[HistoryEntry] = []
+        self.nemesis: list[HistoryEntry] = []
+        self.clients = _Clients()
+        self.types: dict[Any, str] = {}
+        self.functions: dict[Any, str] = {}
+
+    def add(self, record: Any, number: int) -> None:
+        fields, layout = record, None
+        if type(record) is not dict or not _JEPSENS_FIELDS.issuperset(record):
+            layout = layout_of(record, _ROLES, number)
+            fields = layout.by_role(record)
+        get = fields.get
+
+        process = get("process")
         if type(process) is not int or not 0 <= process <= PROCESS_MAX:
             if isinstance(process, str) and plain_name(process) == NEMESIS:
-                nemesis.append(_nemesis_entry(number, fields))
-                continue
-            process = clients.number_of(fields, number)
+                self.nemesis.append(_nemesis_entry(number, fields))
+                return
+            process = self.clients.number_of(fields, number)
         try:
-            kind, f = types[fields["type"]], functions[fields.get("f")]
+            kind, f = self.types[fields["type"]], self.functions[get("f")]
         except KeyError, TypeError:
-            kind, f = _type_of(fields, number), function_named(fields.get("f"), renames, number)
-            types[fields["type"]], functions[fields.get("f")] = kind, f
+            kind, f = _type_of(fields, number), function_named(get("f"), self._renames, number)
+            self.types[fields["type"]], self.functions[get("f")] = kind, f
 
         entry = HistoryEntry(
-            number, process, kind, f, fields.get("value"), fields.get("time"), fields.get("index")
+            number, process, kind, f, get("value"), get("time"), get("index"), get("key")
         )
-        if not is_usual:
-            _add_details(entry, fields)
+        if (error := get("error")) is not None:
+            entry.error = error if type(error) is str else to_text(error)
+        if (node := get("node")) is not None:
+            entry.node = node if type(node) is str else to_text(node)
         if layout is not None:
+            entry.final = get("final") is True
             _add_unknown_fields(entry, record, layout)
-        entries.append(entry)
-
-    if clients.named:
-        assign_process_ids(entries)
-    return Transcript(entries, nemesis, notes=(NO_PROCESS_NOTE,) if clients.has_anonymous else ())
+        self.entries.append(entry)
 
 
 def _type_of(fields: Mapping[str, Data], number: int) -> str:
@@ -95,16 +124,6 @@ def _type_of(fields: Mapping[str, Data], number: int) -> str:
         problem = f"{to_text(word)[:60]!r} is not one of invoke, ok, fail, info"
         raise MalformedRecord(problem, number, "type")
     return kind
-
-
-def _add_details(entry: HistoryEntry, fields: Mapping[str, Data]) -> None:
-    entry.key = fields.get("key")
-    if (error := fields.get("error")) is not None:
-        entry.error = error if type(error) is str else to_text(error)
-    if (node := fields.get("node")) is not None:
-        entry.node = node if type(node) is str else to_text(node)
-    if fields.get("final") is True:
-        entry.final = True
 
 
 def _add_unknown_fields(entry: HistoryEntry, record: Mapping[Any, Data], layout: Layout) -> None:

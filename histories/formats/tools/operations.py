@@ -33,7 +33,7 @@ from hearsay.histories.formats.tools.jepsen import NEMESIS
 from hearsay.histories.formats.transcript import Transcript
 from hearsay.histories.time_units import guess_unit
 
-OPERATION_ROLES: Final = (
+_ROLES: Final = (
     *("process", "f", "key", "value", "start", "end", "result"),
     *("type", "error", "exception", "node", "final", "index"),
 )
@@ -63,7 +63,7 @@ def _entry_pair(
     record: Any, number: int, clients: ClientNumbers, renames: Mapping[str, str]
 ) -> _EntryPair:
     """Return the invocation and the completion of an operation."""
-    layout = layout_of(record, OPERATION_ROLES, number)
+    layout = layout_of(record, _ROLES, number)
     fields = layout.by_role(record)
     start, end = _interval(fields, number)
     f = function_named(fields.get("f"), renames, number)
