@@ -5,7 +5,6 @@ This module is pure: it does no input or output.
 
 from __future__ import annotations
 
-import json
 from collections.abc import Iterator, Mapping, Sequence
 from fractions import Fraction
 from typing import Any, Final, get_args
@@ -16,6 +15,7 @@ from msgspec.structs import replace
 from hearsay.base.durations import parse_nanos
 from hearsay.base.errors import BadField
 from hearsay.base.names import FieldPath, NodeId
+from hearsay.base.printable import printable_json
 from hearsay.base.spelling import suggest_choices
 from hearsay.base.stored_data import formats
 from hearsay.base.stored_data.format import VERSION_FIELD, UnknownVersion
@@ -143,11 +143,11 @@ def _assignments(stored: Mapping[str, Any]) -> Iterator[str]:
         if name.endswith("_ns"):
             yield f"{name.removesuffix('_ns')} = {_format_time(value)}"
         elif name in _TARGET_KEYS:
-            yield f"{name} = {json.dumps(_target_name(value), ensure_ascii=False)}"
+            yield f"{name} = {printable_json(_target_name(value))}"
         elif isinstance(value, dict):
             yield f"{name} = {{{', '.join(_assignments(value))}}}"
         elif value is not None:
-            yield f"{name} = {json.dumps(value, ensure_ascii=False)}"
+            yield f"{name} = {printable_json(value)}"
 
 
 def _target_name(target: Mapping[str, Any]) -> Any:

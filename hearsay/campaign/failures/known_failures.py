@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import json
 from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from dataclasses import replace
 from pathlib import Path
@@ -10,6 +9,7 @@ from typing import Final, NamedTuple
 
 from msgspec import Struct
 
+from hearsay.base.printable import printable_json
 from hearsay.base.spelling import not_one_of
 from hearsay.campaign.sampling.values import pairs_in
 from hearsay.campaign.task import SETTING_SHORTCUTS, Task
@@ -328,4 +328,4 @@ def _normalize(value: object) -> str:
 
 
 def _toml(value: object) -> str:
-    return json.dumps(value, ensure_ascii=False)
+    return printable_json(value)
