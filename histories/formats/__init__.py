@@ -1,5 +1,6 @@
 """The readers and writers of other tools' history files.
 
-A file is parsed into entries, a codec turns those into calls, and the calls are assembled into a
-history.
+Bytes become text, text becomes records (``syntax/``), and records become entries (``tools/``) by
+the names in ``fields``. A codec turns the entries into calls, which are assembled into a history.
+``rivals`` adds what else the file may mean. Read ``read`` first.
 """

@@ -34,6 +34,7 @@ from hearsay.histories.formats.codecs.base import NIL_READ, NO_KEY_READ, to_text
 from hearsay.histories.formats.entry import HistoryEntry
 from hearsay.histories.formats.nemesis_entries import faults_of
 from hearsay.histories.formats.parsed import ParsedHistory, Reading
+from hearsay.histories.formats.results import with_results
 from hearsay.histories.formats.times import in_index_order, times_of
 from hearsay.histories.formats.transcript import Transcript
 from hearsay.histories.history import History, InitialState
@@ -63,6 +64,8 @@ def assemble(transcript: Transcript, codec: Codec) -> ParsedHistory:
     if times.order:
         entries = [entries[position] for position in times.order]
         times_ns = [times_ns[position] for position in times.order]
+    if transcript.has_results:
+        entries = with_results(entries)
 
     adapted = codec.adapt_to(entries)
     if transcript.nil_is_absent:
@@ -163,7 +166,9 @@ def _pair_entries(
             _refuse_orphan(entry, codec)
             left_out[NOT_CALLS] += 1
         elif span.invocation.f != entry.f and entry.f:
-            problem = f"is {entry.f!r}, but the call that it completes is {span.invocation.f!r}"
+            problem = (
+                f"is {entry.f!r:.60}, but the call that it completes is {span.invocation.f!r:.60}"
+            )
             raise CodecError(problem, entry, "f")
         else:
             span.completion = entry

@@ -13,7 +13,12 @@ from hearsay.histories.text.notation_parser import is_notation
 
 _JSON: Final = re.compile(r"""[\s,\[\]]*+\{\s*+(?:['“]|"[^"]*+"(?::|\s++:[\s"\[{\d]))""")
 """Matches up to the colon after the first name. Other quotes are meant as JSON, and refused so."""
-_EDN: Final = re.compile(r"[\[({;]|#[\w.]*\{|#_")
+_EDN: Final = re.compile(r"[\[({;]|#[\w.:/-]*+\{|#\w++[./][\w./-]++\s++\{|#_")
+_NEEDED_NAMES: Final = {
+    "journal": {"event"},
+    "dbcop-json": {"data"},
+    "porcupine-events": {"id", "value"},
+}
 _ETCD_REQUESTS: Final = frozenset({"Range", "Txn", "LeaseGrant", "LeaseRevoke"})
 
 
@@ -50,20 +55,19 @@ def format_of_record(first: Data) -> str:
     has_f = not fields.keys().isdisjoint(FIELD_NAMES["f"])
     has_start = not fields.keys().isdisjoint(names_of("start"))
 
+    request = fields.get("input")
+    if has_f and has_start and isinstance(request, dict):
+        # Porcupine's Input names the function; the record may repeat it.
+        has_f = set(FIELD_NAMES["f"]).isdisjoint(map(plain_name, request))
+
     if "invoke" in types or (has_f and not has_start):
         return "jepsen"
     if has_f:
         return "operations"
     if "input" in fields or "return" in fields:
-        request = fields.get("input")
         is_etcd = isinstance(request, dict) and not _ETCD_REQUESTS.isdisjoint(request)
         return "etcd-report" if is_etcd else "porcupine-json"
     if types:
         return "jepsen"
-    if "event" in fields:
-        return "journal"
-    if "data" in fields:
-        return "dbcop-json"
-    if "kind" in fields and "id" in fields:
-        return "porcupine-events"
-    return "operations" if has_start else "jepsen"
+    fitting = (name for name, needed in _NEEDED_NAMES.items() if needed <= fields.keys())
+    return next(fitting, "operations" if has_start else "jepsen")

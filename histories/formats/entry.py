@@ -50,6 +50,7 @@ class HistoryEntry(Struct, gc=False):
         extra: The fields to show beside the operation, by name: the unknown ones, and those that
             exist only to be shown, such as Porcupine's ``Metadata``.
         missing: If there is an ``extra``, the roles that the record lacks (see ``fields``).
+        result_field: The name of a field of ``record`` that may have the answer; see ``results``.
     """
 
     number: int
@@ -68,6 +69,7 @@ class HistoryEntry(Struct, gc=False):
     record: Any = None
     extra: Mapping[str, Data] | None = None
     missing: frozenset[str] = frozenset()
+    result_field: str | None = None
 
 
 class MalformedRecord(Exception):

@@ -45,8 +45,17 @@ _TYPE_NAMES: Final = {
     "info": ("info", "unknown", "indeterminate", "timeout", "timedout"),
 }
 _TYPES: Final = {name: kind for kind, names in _TYPE_NAMES.items() for name in names}
-_UPDATES: Final = frozenset({"write", "put", "set", "append", "add", "enqueue", "cas"})
-_NO_ERROR: Final = re.compile(r"\s*<?(|ok|success|none|nil|null)>?\s*", re.IGNORECASE)
+UPDATES: Final = frozenset(
+    {"write", "put", "set", "append", "cas", "delete", "del", "insert", "create", "put-if-absent"}
+    | {"add", "remove", "enqueue", "push", "offer", "increment", "inc", "decrement", "dec"}
+    | {"acquire", "lock", "release", "unlock", "transfer"}
+)
+"""The stock functions that change something, and need not answer with a stored value."""
+_ERROR_NAMES: Final = (*FIELD_NAMES["error"], *FIELD_NAMES["exception"])
+_SOUNDS_LIKE_ERROR: Final = re.compile(
+    r"^(?:Err[A-Z]|ERR\b)|(?i:error\b|exception\b|timed? ?out\b)"
+)
+_NO_ERROR: Final = frozenset({"", "ok", "success", "none", "nil", "null"})
 _PUNCTUATION: Final = re.compile(r"[\W_]")
 
 
@@ -63,8 +72,9 @@ def _plain_text(text: str) -> str:
 def names_of(role: str) -> dict[str, str]:
     """Return the plain names for a role, each with the unit that it ends in, or ""."""
     names = FIELD_NAMES[role]
-    with_units = {name + unit: unit for name in names for unit in TIME_UNITS}
-    return dict.fromkeys(names, "") | (with_units if role in _TIME_ROLES else {})
+    with_units = {name + unit: unit for name in names for unit in reversed(TIME_UNITS)}
+    # Beside a ``time`` in whole seconds, a record may have the precise ``time_ns``.
+    return (with_units if role in _TIME_ROLES else {}) | dict.fromkeys(names, "")
 
 
 def type_named(word: Data) -> str | None:
@@ -72,18 +82,25 @@ def type_named(word: Data) -> str | None:
     return _TYPES.get(plain_name(word)) if isinstance(word, str) else None
 
 
-def outcome_in_answer(f: str, argument: Data, answer: Data) -> Data:
-    """Return the answer of an update if it names an outcome, as in "write 3 -> timeout"."""
-    names_outcome = f in _UPDATES and answer != argument and type_named(answer) in ("fail", "info")
-    return answer if names_outcome else None
+def error_in_answer(f: str, argument: Data, answer: Data) -> str:
+    """Return the answer of an update if it is an error, as in "write 3 -> timeout"; else ""."""
+    if f not in UPDATES or answer == argument:
+        return ""
+    if isinstance(answer, dict):
+        errors = (item for name, item in answer.items() if plain_name(name) in _ERROR_NAMES)
+        return next(filter(None, map(error_text, errors)), "")
+    if not isinstance(answer, str):
+        return ""
+    is_error = type_named(answer) in ("fail", "info") or _SOUNDS_LIKE_ERROR.search(answer)
+    return answer if is_error else ""
 
 
 def error_text(value: Data) -> str:
     """Return the error in a field that the records without one may have, too; "" if none."""
-    if value == {}:
-        return "an error"  # Go writes an ``error`` so, because its fields are private.
-    text = to_text(value) if value else ""
-    return "" if _NO_ERROR.fullmatch(text) else text
+    if not value:
+        return "an error" if value == {} else ""  # Go writes {} since its fields are private.
+    text = to_text(value)
+    return "" if text.strip().strip("<>").lower() in _NO_ERROR else text
 
 
 class Layout(Struct, frozen=True):
@@ -145,6 +162,7 @@ def own_name(field: str, own_names: Collection[Any], entry: HistoryEntry | None 
 
     If the record holds a whole operation, ``entry`` shows which of its two halves is meant.
     """
+    # An entry has a time and a value. An operation has a start and an end, and maybe a result.
     roles = [field]
     is_invocation = entry is not None and entry.type == "invoke"
     if field == "time":

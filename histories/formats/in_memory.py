@@ -34,7 +34,7 @@ _CALL_FIELD: Final = "call"
 """This field may hold the call as an object, in place of ``f`` and its arguments."""
 _TIME_NAMES: Final = frozenset({*FIELD_NAMES["time"], *FIELD_NAMES["start"], *FIELD_NAMES["end"]})
 _EMPTY_CELL_NAMES: Final = frozenset({*FIELD_NAMES["end"], *FIELD_NAMES["error"]})
-"""A data frame has NaN in an empty cell, and these are the columns that usually have some."""
+"""A data frame has NaN or NaT in an empty cell, and these columns usually have some."""
 
 
 def read_items(
@@ -115,14 +115,14 @@ def _record(item: object, number: int, calls: dict[int, Call]) -> dict[Any, Any]
     for name, value in item.items():
         plain = plain_name(name)
         try:
-            if name == _CALL_FIELD and not isinstance(value, Real | datetime):
+            if name == _CALL_FIELD and not isinstance(value, Real | datetime | str):
                 calls[number] = freeze_call(value)
             elif isinstance(value, BaseException):
                 record[name] = repr(value)
-            elif plain in _TIME_NAMES and isinstance(value, datetime):
-                record[name] = value.timestamp()
-            elif plain in _EMPTY_CELL_NAMES and isinstance(value, Real) and not isfinite(value):
+            elif plain in _EMPTY_CELL_NAMES and _is_empty_cell(value):
                 record[name] = None
+            elif plain in _TIME_NAMES and isinstance(value, datetime):
+                record[name] = value.isoformat()
             else:
                 record[name] = _to_data(freeze(value))
         except UnsupportedValue as error:
@@ -130,6 +130,12 @@ def _record(item: object, number: int, calls: dict[int, Call]) -> dict[Any, Any]
     if number in calls:
         record["f"] = function_of(calls[number])
     return record
+
+
+def _is_empty_cell(value: object) -> bool:
+    if isinstance(value, datetime):
+        return value != value  # noqa: PLR0124  This is how to recognize the NaT of pandas.
+    return isinstance(value, Real) and not isfinite(value)
 
 
 def _to_data(value: Any) -> Any:

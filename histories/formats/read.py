@@ -153,14 +153,23 @@ def _is_about_first_record(error: MalformedHistory) -> bool:
 
 
 def read_header(path: Path) -> JournalHeader | None:
-    """Return the ``JournalHeader`` event on the first line of a journal or a run's export, if any.
+    """Return the header of a journal or a run's export; ``None`` for a file of another tool.
+
+    Operations as maps follow Hearsay's own rules, as dicts do, and so get an empty header.
 
     Raises:
         UnreadableHistory: The file cannot be opened or read.
     """
-    line, _, _ = sources_of(path)[0].head(_SNIFF_BYTES).partition("\n")
+    head = sources_of(path)[0].head(_SNIFF_BYTES)
+    line, _, _ = head.partition("\n")
     if line.startswith(EXPORT_PREFIX):
         return parse_header(line)
+    if not detection.has_records(head):
+        return None
+
+    found = detection.format_of_record(first_record(head, is_json=detection.is_json(head)))
+    if found != "journal":
+        return JournalHeader() if found == "operations" else None
     try:
         header: JournalHeader = formats.JOURNAL.decode(line.encode(), JournalHeader)
     except UnknownVersion, msgspec.DecodeError, RecursionError:

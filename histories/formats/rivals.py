@@ -16,7 +16,7 @@ from msgspec import structs
 
 from hearsay.histories.formats.assembly import assemble, has_invocations
 from hearsay.histories.formats.codec import Codec, CodecError
-from hearsay.histories.formats.codecs.base import ANSWERED_FALSE
+from hearsay.histories.formats.codecs.base import ANSWERED_FALSE, READS, normalize_number
 from hearsay.histories.formats.entry import HistoryEntry, MalformedRecord
 from hearsay.histories.formats.parsed import Doubts, ParsedHistory, Reading, Rival
 from hearsay.histories.formats.transcript import Transcript
@@ -74,6 +74,43 @@ def _rivals(parsed: ParsedHistory, transcript: Transcript, codec: Codec) -> Iter
             " each a field Status with ok, fail or unknown, in place of the flag"
         )
         yield Rival(question, Doubts.INVALID, partial(read, partial(_false_as_unknown, entries)))
+
+    if transcript.is_porcupine and _reads_unwritten_zero(entries):
+        question = (
+            'whether a read of 0 or "" means that the key was absent; if keys begin with that'
+            " value, add it as --initial, or use --model kv for texts"
+        )
+        yield Rival(question, Doubts.INVALID, partial(read, partial(_zero_as_absent, entries)))
+
+    if not transcript.in_order and not transcript.is_porcupine and _has_whole_float(entries):
+        question = "whether 2.0 is the same value as 2; give all whole numbers the same type"
+        yield Rival(question, Doubts.INVALID, partial(read, partial(_with_integers, entries)))
+
+
+def _is_read_of_zero(entry: HistoryEntry) -> bool:
+    return entry.value in (0, "") and entry.type == "ok" and entry.f in READS
+
+
+def _reads_unwritten_zero(entries: Sequence[HistoryEntry]) -> bool:
+    """Return whether reads answer with Go's zero value, which no call has as its argument."""
+    zeros = [entry for entry in entries if entry.value in (0, "")]
+    return any(map(_is_read_of_zero, zeros)) and all(entry.type != "invoke" for entry in zeros)
+
+
+def _zero_as_absent(entries: Sequence[HistoryEntry]) -> list[HistoryEntry]:
+    return [
+        structs.replace(entry, value=None) if _is_read_of_zero(entry) else entry
+        for entry in entries
+    ]
+
+
+def _has_whole_float(entries: Sequence[HistoryEntry]) -> bool:
+    """Return whether a value is one such as 2.0, which a data frame makes of 2 beside a NaN."""
+    return any(type(entry.value) is float and entry.value.is_integer() for entry in entries)
+
+
+def _with_integers(entries: Sequence[HistoryEntry]) -> list[HistoryEntry]:
+    return [structs.replace(entry, value=normalize_number(entry.value)) for entry in entries]
 
 
 def _as_instants(completions: Sequence[HistoryEntry]) -> list[HistoryEntry]:

@@ -12,6 +12,7 @@ The entries of a file come in some order, and usually have timestamps.  There ar
 
 from __future__ import annotations
 
+from bisect import bisect_left
 from collections import defaultdict
 from collections.abc import Iterator, Sequence
 from itertools import accumulate, chain, islice, zip_longest
@@ -24,7 +25,7 @@ from msgspec import Struct
 from msgspec.structs import replace
 
 from hearsay.histories.formats.codec import CodecError
-from hearsay.histories.formats.entry import HistoryEntry
+from hearsay.histories.formats.entry import Data, HistoryEntry
 from hearsay.histories.formats.syntax.timestamps import EXACT_KINDS, parse_time
 from hearsay.histories.op import FOREVER
 from hearsay.histories.text.formatting import describe_duration, format_count_phrase
@@ -35,6 +36,10 @@ JITTER_MAX_NS: Final = 1_000_000
 
 Disorder that is longer than the calls concerned is not jitter either, however short it is.
 """
+
+_DATE_IN_MS_MIN: Final = 10**12
+_UNIT_RATIO_MIN: Final = 500
+"""Two units differ by a factor of 1,000, but the time in the finer one may be the earlier."""
 
 UNTIMED_NOTE: Final = "The file gives no times: events are numbered in file order, from 0."
 
@@ -70,7 +75,9 @@ def in_index_order(entries: Sequence[HistoryEntry]) -> Sequence[HistoryEntry]:
     Raises:
         CodecError: The indexes show that the lines are out of order, but not which order is right.
     """
-    indexes: list[Any] = [entry.index for entry in entries if type(entry.index) is int]
+    indexes: list[Any] = [entry.index for entry in entries if entry.index is not None]
+    if not set(map(type, indexes)) <= {int}:
+        return in_index_order([replace(entry, index=_as_index(entry.index)) for entry in entries])
     if _never_decrease(indexes):
         return entries
     are_distinct = len(set(indexes)) == len(indexes)
@@ -92,6 +99,12 @@ def in_index_order(entries: Sequence[HistoryEntry]) -> Sequence[HistoryEntry]:
             )
         last_index = entry.index
     return entries
+
+
+def _as_index(index: Data) -> int | None:
+    """Return an index such as "3" or 3.0 as an integer; ``None`` if it is something else."""
+    number = parse_time(index)
+    return int(number) if number is not None and number % 1 == 0 else None
 
 
 def times_of(
@@ -234,18 +247,24 @@ def _refuse_mixed_kinds(entries: Sequence[HistoryEntry], raw_times: Sequence[flo
 def _refuse_mixed_units(
     entries: Sequence[HistoryEntry], raw_times: Sequence[float], earliest: float, latest: float
 ) -> None:
-    """Refuse a file in which one client wrote 1766700000, and another 1766700000123."""
-    coarse, fine = date_unit(earliest), date_unit(latest)
-    if coarse is None or fine is None or coarse == fine:
+    """Refuse times such as 1766700000 or 0 beside 1766700000123, which is a date in ms.
+
+    A clock that counts nanoseconds from the start of a test passes all these, but without a jump.
+    """
+    if latest < _DATE_IN_MS_MIN or earliest * _UNIT_RATIO_MIN > latest:
         return
-    # A clock that counts nanoseconds from the start of a test passes both, but without a jump.
-    if not any(2 * earliest < time < latest / 2 for time in raw_times):
-        raise CodecError(
-            f"looks like a date in {fine}, but the time {earliest} looks like one in {coarse};"
-            " write all times in one unit",
-            entries[raw_times.index(latest)],
-            "time",
-        )
+    ordered = sorted(raw_times)
+    first_dates = (bisect_left(ordered, _DATE_IN_MS_MIN * 1000**power) for power in range(3))
+    for at in first_dates:
+        if not 0 < at < len(ordered) or ordered[at - 1] * _UNIT_RATIO_MIN > ordered[at]:
+            continue
+        if unit := date_unit(ordered[at]):
+            raise CodecError(
+                f"is {ordered[at - 1]}, but the next time, {ordered[at]}, looks like a date in"
+                f" {unit}; write all times in one unit",
+                entries[raw_times.index(ordered[at - 1])],
+                "time",
+            )
 
 
 def _repair_order(entries: Sequence[HistoryEntry], times_ns: list[int], *, in_order: bool) -> Times:

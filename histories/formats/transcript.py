@@ -21,6 +21,7 @@ class Transcript(Struct, frozen=True):
         nemesis: Those of the nemesis, which become faults.
         left_out: Counts what the parser has left out, by reason.
         notes: Sentences about how the file was parsed.
+        has_results: True if some entry has a ``result_field``.
         nil_is_absent: True if a read of nil means that the key was absent.
         in_order: True if the entries are meant to be in the order in which they happened.
         is_timeless: True if the format cannot say when calls happened.
@@ -33,6 +34,7 @@ class Transcript(Struct, frozen=True):
     nemesis: Sequence[HistoryEntry] = ()
     left_out: Counter[str] = field(default_factory=Counter)
     notes: tuple[str, ...] = ()
+    has_results: bool = False
     nil_is_absent: bool = False
     in_order: bool = True
     is_timeless: bool = False

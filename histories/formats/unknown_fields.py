@@ -15,7 +15,7 @@ from typing import Any, Final, NamedTuple
 from msgspec.structs import replace
 
 from hearsay.histories.formats.codec import CodecError
-from hearsay.histories.formats.codecs.base import are_keyed, to_edn
+from hearsay.histories.formats.codecs.base import are_keyed, to_edn, to_scalar
 from hearsay.histories.formats.entry import (
     ClientNumbers,
     Data,
@@ -23,7 +23,7 @@ from hearsay.histories.formats.entry import (
     assign_process_ids,
     calls_of,
 )
-from hearsay.histories.formats.fields import plain_name, type_named
+from hearsay.histories.formats.fields import UPDATES, plain_name, type_named
 from hearsay.histories.formats.parsed import Doubts
 from hearsay.histories.formats.syntax.timestamps import parse_time
 
@@ -33,19 +33,27 @@ _RESEMBLES: Final[Mapping[str, re.Pattern[str]]] = {
         r"|^(ts?|start|begin|end)[mun]?s$|edat$"
     ),
     "key": re.compile(
-        r"(key|obj|object|reg|register|path|row|table|bucket|namespace|var|variable|slot|cell|pk)"
+        r"^(?!idempot|request|dedup).*(key|obj|object|reg|register|path|row|table|bucket|namespace|var|variable|slot|cell|pk)"
         r"(name|id)?$|^name$"
     ),
     "process": re.compile(r"(proc|process|client|worker|thread|session|actor)(name|id)?$|^pid$"),
-    "value": re.compile(r"val|data|payload|content|body|^args?$|^res$|response|reply|^ret"),
+    "value": re.compile(
+        r"val|data|payload|content|body|response|reply|amount|delta|item|elem|^(args?|res|ret|by|n)$"
+    ),
     "type": re.compile(
-        r"(status|state|code|outcome|result|fail|failed|failure|err|error|exception|timeout"
+        r"(status|state|code|^rc|outcome|result|fail|failed|failure|err|error|exception|timeout"
         r"|timedout|aborted|rejected|refused|unknown|maybe|indeterminate|pending)$|^err"
     ),
-    "success": re.compile(r"^(is|was)?(ok|success|successful|succeeded|applied|committed|acked)$"),
+    "success": re.compile(
+        r"^(is|was)?(ok|success|successful|succeeded|done|completed|applied|committed|acked"
+        r"|acknowledged|written|swapped|acquired|added|inserted|created|updated)$"
+    ),
 }
 """For each role, the plain names that suggest it. "success" is a flag that says "ok" if true."""
 
+_FALSE_WORDS: Final = frozenset({"false", "no", "n", "0"})
+_CODES_MAX: Final = 3
+"""A field with at most this many different numbers or flags may be a code for the outcome."""
 _UNLIKELY_MAX: Final = 8
 """Only this many meanings are tried for which nothing speaks but that they are possible."""
 
@@ -122,16 +130,15 @@ class UnknownFields:
             says_not_ok = type_named(value) in ("fail", "info")
             if says_not_ok and (is_named_so or "type" in entry.missing):
                 return entry
-            if is_success_flag and not value:
+            if is_success_flag and (not value or plain_name(value) in _FALSE_WORDS):
                 return entry
 
         # If the records state no outcome, any difference between them may: {"code": 503}.
         unstated = [entry for entry in answered if "type" in entry.missing]
         for entry in unstated:
             value = _value(entry, name)
-            is_flag = isinstance(value, bool) and name.startswith("Output.")
             is_code = is_named_so and not isinstance(value, list | dict | float)
-            if (is_flag or is_code) and value and type_named(value) != "ok":
+            if is_code and value and type_named(value) != "ok":
                 is_same_in_all = len(unstated) == self._answer_count and all(
                     _value(other, name) == value for other in unstated
                 )
@@ -150,8 +157,8 @@ class UnknownFields:
         """
         roles = [*self._times()]
         for name in self._holders:
-            roles += (*self._key(name), *self._process(name), *self._argument(name))
-            roles += self._error(name)
+            roles += (*self._outcome(name), *self._argument(name))
+            roles += (*self._key(name), *self._process(name))
         likely = [role for role in roles if Doubts.VALID in role.doubts]
         unlikely = [role for role in roles if Doubts.VALID not in role.doubts]
         return likely + unlikely[:_UNLIKELY_MAX]
@@ -160,8 +167,7 @@ class UnknownFields:
         numeric = [
             name
             for name, holders in self._holders.items()
-            if "time" in _lacked_by_all(holders)
-            and all(parse_time(_value(entry, name)) is not None for entry in holders)
+            if "time" in _lacked_by_all(holders) and self._moments(name)
         ]
         # Invocations and completions may have different names: "started_at" and "ended_at".
         named = [name for name in numeric if _resembles(name, "time")]
@@ -171,6 +177,16 @@ class UnknownFields:
         for names in groups:
             rewrite = partial(self._with_times, names)
             yield _role(names[0], "the time", "time", rewrite, is_likely=True)
+
+    def _moments(self, name: str) -> dict[Data, Data]:
+        """Return the time that each value of a field would stand for; {} if they are no times."""
+        values = [_value(entry, name) for entry in self._holders[name]]
+        if all(parse_time(value) is not None for value in values):
+            return {value: value for value in values}
+        # Texts such as "10:00:03.100" can at least be sorted.
+        if _resembles(name, "time") and all(isinstance(value, str) for value in values):
+            return {text: rank for rank, text in enumerate(sorted(values))}
+        return {}
 
     def _grows_in_a_call(self, name: str) -> bool:
         """Return whether the field changes from an invocation to its completion, unlike an id."""
@@ -183,8 +199,11 @@ class UnknownFields:
         )
 
     def _with_times(self, names: Sequence[str]) -> list[HistoryEntry]:
+        moments = {name: self._moments(name) for name in names}
+
         def timed(entry: HistoryEntry) -> HistoryEntry:
-            times = (time for name in names if (time := _value(entry, name)) is not None)
+            present = (name for name in names if _value(entry, name) is not None)
+            times = (moments[name][_value(entry, name)] for name in present)
             return replace(entry, time=next(times, entry.time))
 
         return list(map(timed, self._entries))
@@ -245,32 +264,46 @@ class UnknownFields:
 
     def _argument(self, name: str) -> Iterator[PossibleRole]:
         holders = self._holders[name]
-        if "value" not in _lacked_by_all(holders):
+        if "value" not in _lacked_by_all(holders) or name.startswith("Output."):
             return
         kinds = {(entry.type, entry.f) for entry in holders}
         is_likely = _resembles(name, "value") or not kinds.isdisjoint(self._kinds_with_values)
-        rewrite = partial(self._rewritten, name, lambda entry, value: replace(entry, value=value))
+
+        def with_value(entry: HistoryEntry, value: Data) -> HistoryEntry:
+            # In a record of a whole operation, the field is the argument or the answer, not both.
+            is_answer_to_update = entry.type != "invoke" and entry.f in UPDATES
+            return (
+                entry
+                if entry.is_return_value and is_answer_to_update
+                else replace(entry, value=value)
+            )
+
+        rewrite = partial(self._rewritten, name, with_value)
         yield _role(name, "the value", "value", rewrite, is_likely=is_likely)
 
     @cached_property
     def _kinds_with_values(self) -> set[tuple[str, str]]:
         return {(entry.type, entry.f) for entry in self._entries if entry.value is not None}
 
-    def _error(self, name: str) -> Iterator[PossibleRole]:
-        """Try a text that only some calls have as their error, if no outcome is stated."""
+    def _outcome(self, name: str) -> Iterator[PossibleRole]:
+        """Try each value that may mark the calls which were not ok, if no outcome is stated."""
         answered = [entry for entry in self._holders[name] if entry.type == "ok"]
-        if name.startswith("Input.") or not 0 < len(answered) < self._answer_count:
+        if name.startswith("Input.") or not answered or "type" not in _lacked_by_all(answered):
             return
-        if not all(
-            "type" in entry.missing and type(_value(entry, name)) is str for entry in answered
-        ):
-            return
+        marks = _possible_marks([_value(entry, name) for entry in answered])
+        if len(marks) == 1 and len(answered) == self._answer_count:
+            return  # What all calls have marks none of them.
 
-        def with_error(entry: HistoryEntry, _: Data) -> HistoryEntry:
-            return as_unknown_outcome(entry) if entry.type == "ok" else entry
+        def marked(mark: Collection[Data], entry: HistoryEntry, value: Data) -> HistoryEntry:
+            return (
+                as_unknown_outcome(entry)
+                if entry.type == "ok" and to_scalar(value) in mark
+                else entry
+            )
 
-        rewrite = partial(self._rewritten, name, with_error)
-        yield _role(name, "an error", "error", rewrite, is_likely=False)
+        for mark in marks:
+            rewrite = partial(self._rewritten, name, partial(marked, mark))
+            yield _role(name, "a sign of how the call ended", "status", rewrite, is_likely=False)
 
     def _rewritten(
         self, name: str, change: Callable[[HistoryEntry, Data], HistoryEntry]
@@ -280,6 +313,20 @@ class UnknownFields:
             entry if (value := _value(entry, name)) is None else change(entry, value)
             for entry in self._entries
         ]
+
+
+def _possible_marks(values: Sequence[Data]) -> list[Collection[Data]]:
+    """Return the groups of a field's values, each of which may mean "not ok".
+
+    That is each of a few flags or numbers, such as false or 503. Texts may all be errors.
+    """
+    kinds = set(map(type, values))
+    if not kinds <= {bool, int} and kinds != {str}:
+        return []
+    distinct = list(dict.fromkeys(values))
+    if kinds == {str} and not set(map(plain_name, distinct)) <= {"true", "false"}:
+        return [set(distinct)]
+    return [[value] for value in distinct] if len(distinct) <= _CODES_MAX else []
 
 
 def _lacked_by_all(entries: Sequence[HistoryEntry]) -> frozenset[str]:
@@ -302,8 +349,8 @@ def _role(
     is_likely: bool,
 ) -> PossibleRole:
     question = (
-        f"whether the unknown field {name!r:.60} is {meaning}; if it is, put its value into the"
-        f" field {role!r}, and otherwise leave it out"
+        f"whether the unknown field {name!r:.60} is {meaning}; if it is, say that in the field"
+        f" {role!r}, and leave it out only if it says nothing about what the call did"
     )
     doubts = Doubts.INVALID | Doubts.VALID if is_likely else Doubts.INVALID
     return PossibleRole(question, doubts, rewrite)

@@ -6,6 +6,7 @@ import io
 import sys
 from collections import defaultdict
 from collections.abc import Callable, Iterable, Mapping
+from operator import itemgetter
 from pathlib import Path
 from typing import Final, NamedTuple, TextIO, TypeAlias
 
@@ -21,6 +22,7 @@ from hearsay.checker.verdicts.verdict import Invalid, combine
 from hearsay.cli.inspecting.source import LoadedHistory, codec_of, read_source
 from hearsay.cli.output.printing import print_error
 from hearsay.histories.cluster.event import JournalHeader
+from hearsay.histories.formats.parsed import Doubts
 from hearsay.histories.formats.tools.edn_export import export
 from hearsay.histories.history import History
 from hearsay.histories.text.formatting import format_count, format_count_phrase
@@ -100,6 +102,12 @@ def _text_exporter(make: Callable[[LoadedHistory], Iterable[str]], end: str = "\
 
 def _edn(source: LoadedHistory) -> Iterable[str]:
     """Return the lines for Jepsen's tools, and say what the format cannot carry."""
+    # An export has one meaning, so its check would give a verdict that the file does not deserve.
+    for rival in source.rivals:
+        other = rival.read() if Doubts.VALID in rival.doubts else None
+        if other is not None and _events(other.history) != _events(source.history):
+            raise BadInput(f"{source.name}: the export depends on {rival.question}")
+
     # Only Hearsay's own journals have a header.
     header = next((event for event in source.events[:1] if isinstance(event, JournalHeader)), None)
     lines, inexact = export(source.history, codec_of(header), source.events if header else ())
@@ -132,6 +140,13 @@ def _edn(source: LoadedHistory) -> Iterable[str]:
     if source.traces:
         print_error("note: the nodes' traces are not exported, nor violations that only they show")
     return lines
+
+
+def _events(history: History) -> list[tuple[bool, object]]:
+    """Return the calls and the outcomes in order of time, each with whether it ends a call."""
+    events = [(op.invoked, False, op.call) for op in history.ops]
+    ends = [(op.completed, True, op.outcome) for op in history.ops]
+    return [(is_end, what) for _, is_end, what in sorted([*events, *ends], key=itemgetter(0, 1))]
 
 
 def _has_touching_calls(history: History) -> bool:

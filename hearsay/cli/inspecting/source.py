@@ -14,6 +14,7 @@ from hearsay.histories.cluster.event import Event, JournalHeader
 from hearsay.histories.cluster.trace import NodeEvent
 from hearsay.histories.formats.codec import Codec
 from hearsay.histories.formats.codecs.user_calls import UserCallCodec
+from hearsay.histories.formats.parsed import Rival
 from hearsay.histories.formats.read import read_header, read_history
 from hearsay.histories.formats.traces import find_traces
 from hearsay.histories.history import History
@@ -28,7 +29,7 @@ class LoadedHistory:
     """A history and its origin; a plain file has no ``run`` and no ``traces``.
 
     ``events`` is the journal, if the history has one.  ``left_out`` says what of a file it lacks,
-    as ``ParsedHistory.left_out`` does.
+    and ``rivals`` what else it may mean, as in ``ParsedHistory``.
     """
 
     name: str
@@ -37,6 +38,7 @@ class LoadedHistory:
     run: RunDirectory | None = None
     traces: Mapping[str, Sequence[NodeEvent]] = field(default_factory=dict)
     left_out: Sequence[tuple[str, int]] = ()
+    rivals: Sequence[Rival] = ()
 
 
 def codec_of(opened: JournalHeader | None) -> Codec:
@@ -66,7 +68,11 @@ def read_source(target: str, store: Path, *, with_traces: bool = False) -> Loade
         with spool_if_pipe(path) as file:
             parsed = read_history(file, codec_of(read_header(file)))
         return LoadedHistory(
-            name=path.stem, history=parsed.history, events=parsed.events, left_out=parsed.left_out
+            name=path.stem,
+            history=parsed.history,
+            events=parsed.events,
+            left_out=parsed.left_out,
+            rivals=parsed.rivals,
         )
     run = RunStore(store).find(target)
     journal = read_journal(run.journal)

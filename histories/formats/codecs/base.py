@@ -234,9 +234,9 @@ class ObjectCodec:
             problem = f"is missing: it names the call, and this test has {self.vocabulary}"
             return CodecError(problem, invocation, "f")
         return CodecError(
-            f"{invocation.f!r} is not an operation of this test,"
+            f"{invocation.f!r:.60} is not an operation of this test,"
             f" which has {self.vocabulary}; if it "
-            f"is another name for one of these, use --rename {invocation.f}=NAME",
+            f"is another name for one of these, use --rename {invocation.f:.60}=NAME",
             invocation,
             "f",
         )
@@ -329,7 +329,8 @@ def are_keyed(entries: Sequence[HistoryEntry]) -> bool:
     An answer may lack the key, unless it is a list: then nobody could tell it from a pair.
 
     For example, ``:write [1 3]`` and ``:read [1 nil]`` are calls on the key 1. But if the file also
-    has a bare ``:write 3``, then ``[1 3]`` is just a value.
+    has a bare ``:write 3``, then ``[1 3]`` is just a value. So it is if an entry has another
+    key in a field of its own.
     """
     has_invocations = any(entry.type == "invoke" for entry in entries)
     has_pair = False
@@ -342,7 +343,8 @@ def are_keyed(entries: Sequence[HistoryEntry]) -> bool:
             needs_key = entry.type == "invoke"
         if not needs_key:
             continue
-        if entry.key is not None or _key_value_pair(entry) is None:
+        pair = _key_value_pair(entry)
+        if pair is None or (entry.key is not None and entry.key != pair[0]):
             return False
         has_pair = has_pair or is_list
     return has_pair
@@ -406,11 +408,13 @@ def _as_tuple(items: list[Data]) -> tuple[Any, ...]:
 
 
 def to_ordered_elements(value: Data, entry: HistoryEntry) -> Value:
-    """Return what a read of a list saw; nil is the empty list.  Raises CodecError for a set."""
+    """Return what a read of a list saw; nil is the empty list.  Raises CodecError."""
     if type(value) is list:
         return _as_tuple(value)
     if isinstance(value, EdnSet) and len(value) > 1:
         raise CodecError("a read of a list returns a set, which has no order", entry)
+    if not isinstance(value, list | dict | None):
+        raise CodecError(f"a read of a list must return a list, not {to_edn(value)[:40]}", entry)
     return () if value is None else to_elements(value)
 
 

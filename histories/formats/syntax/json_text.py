@@ -3,15 +3,28 @@
 from __future__ import annotations
 
 import re
+from math import isfinite
 from typing import Any, Final
 
 import msgspec
 
 from hearsay.histories.formats.syntax.tokens import BadSyntax
 
-_DECODER: Final = msgspec.json.Decoder()
+_EXACT_MAX: Final = 2**53
+"""Up to here, a float can hold every integer."""
 _POSITION: Final = re.compile(r"JSON is malformed: (?P<problem>.*) \(byte (?P<byte>\d+)\)")
 """Matches msgspec's message, which is all that has the position of an error."""
+
+
+def _number(text: str) -> float:
+    """Return 2.0 as 2. JSON has one kind of number, and pandas writes some integers so."""
+    number = float(text)
+    if not isfinite(number):
+        raise ValueError(f"the number {text[:40]} is too large")
+    return int(number) if number.is_integer() and abs(number) <= _EXACT_MAX else number
+
+
+_DECODER: Final = msgspec.json.Decoder(float_hook=_number)
 
 
 def parse_values(text: str, *, has_commas: bool) -> list[Any]:

@@ -21,16 +21,16 @@ from hearsay.histories.formats.codecs.registers import PREVIOUS
 from hearsay.histories.formats.entry import Data, MalformedRecord, error_name
 from hearsay.histories.formats.fields import (
     FIELD_NAMES,
+    error_in_answer,
     error_text,
     find_name,
-    outcome_in_answer,
     plain_name,
     type_named,
 )
 
 WRITES: Final = frozenset({"put", "write", "set", "append"})
 DEQUEUES: Final = frozenset({"dequeue", "pop", "poll", "delete-min"})
-_FETCHES: Final = frozenset({*READS, *DEQUEUES})
+FETCHES: Final = frozenset({*READS, *DEQUEUES})
 _LOOKUPS: Final = frozenset({"contains", "remove", *DELETES})
 _OP_CODES: Final = {"0": "get", "1": "put", "2": "append", "3": "append"}
 """The functions of op codes, as in the labs of MIT's course 6.5840."""
@@ -75,13 +75,20 @@ _PLAIN_VALUE: Final = "value"
 class GoCall(Struct, gc=False):
     """What an Input and an Output say. Most attributes are as in ``HistoryEntry``.
 
-    ``has_status`` is true if the record names the outcome, and does not merely lack an error.
+    Attributes:
+        flag: The field that says whether the call found or did something, if it has one.
+        lacks_value: True if a get has no field for its answer, or an update none for its argument.
+        has_version: True if the argument or the answer includes a version.
+        has_status: True if the record names the outcome, and does not merely lack an error.
     """
 
     f: str
     key: Data
     input: Data
     output: Data
+    flag: bool | None = None
+    lacks_value: bool = False
+    has_version: bool = False
     type: str = "ok"
     error: str = ""
     has_status: bool = False
@@ -140,20 +147,22 @@ class StructReader:
         except KeyError, TypeError:
             op, (f, inputs, outputs) = self._learn(request, output, number)
 
-        argument = _argument(request, inputs)
-        answer = _answer(f, output, outputs, number)
-        if op == _APPEND_RETURNING_OLD and f == "append" and isinstance(answer, str):
-            answer = {PREVIOUS: answer}
-        call = GoCall(f, request.get(inputs.key), argument, answer)
+        call = GoCall(f, request.get(inputs.key), _argument(request, inputs), None)
+        call.lacks_value = (outputs if f in FETCHES else inputs).value is None
+        call.has_version = inputs.version is not None or _answers_version(f, output, outputs)
+        call.output = _answer(call, output, outputs, number)
 
-        status = output.get(outputs.status, status)
-        error = output.get(outputs.error, error)
-        if status is None and type(answer) is str:
-            status = outcome_in_answer(f, argument, answer)
+        # The Output and the record may both have these fields, and leave one of them blank.
+        status = status if output.get(outputs.status) in (None, "") else output[outputs.status]
+        error = error if error_text(output.get(outputs.error)) == "" else output[outputs.error]
+        if op == _APPEND_RETURNING_OLD and f == "append" and isinstance(call.output, str):
+            call.output = {PREVIOUS: call.output}
         if _flag(output, outputs.is_unknown, number):
             end_with_error(call, "unknown")
         elif status is not None or error is not None:
             _end_with_status(call, status, error_text(error), number)
+        if call.type == "ok" and type(call.output) in (str, dict):
+            end_with_error(call, error_in_answer(f, call.input, call.output))
 
         if inputs.unused or outputs.unused:
             call.extra = _extra("Input", request, inputs.unused) | _extra(
@@ -197,7 +206,7 @@ def _input_fields(f: str, names: tuple[Data, ...]) -> _InputFields:
     expected = find_name(names, _EXPECTED) if f == "cas" else None
     if expected is not None:
         value = find_name(names, _NEW)
-    elif f not in _FETCHES:
+    elif f not in FETCHES:
         value, version = find_name(names, _VALUES), find_name(names, ["version"])
     unused = tuple(name for name in names if name not in (key, value, expected, version))
     return _InputFields(key, value, expected, version, unused)
@@ -205,16 +214,17 @@ def _input_fields(f: str, names: tuple[Data, ...]) -> _InputFields:
 
 def _output_fields(f: str, names: tuple[Data, ...]) -> _OutputFields:
     presence, success = find_name(names, _PRESENCE), find_name(names, _SUCCESS)
+    # If a flag answers the call, as for a cas with {"Ok": true, "Value": 0}, the value is unused.
     is_answered_by_flag = f == "cas" and success is not None
     if f in _LOOKUPS:
         is_answered_by_flag = presence is not None or success is not None
 
     value = previous = version = None
-    if f not in _FETCHES and f not in _LOOKUPS and not is_answered_by_flag:
+    if f not in FETCHES and f not in _LOOKUPS and not is_answered_by_flag:
         previous = find_name(names, _PREVIOUS)
     if previous is None and not is_answered_by_flag:
         value = find_name(names, _VALUES)
-        if f in _FETCHES or f in WRITES:
+        if f in FETCHES or f in WRITES:
             version = find_name(names, ["version"])
 
     used = (
@@ -233,6 +243,11 @@ def _argument(request: Mapping[Any, Data], fields: _InputFields) -> Data:
     return value if version is None else [value, version]
 
 
+def _answers_version(f: str, output: Mapping[Any, Data], fields: _OutputFields) -> bool:
+    version = output.get(fields.version)
+    return version is not None if f in FETCHES else bool(version)  # A put may leave it at 0.
+
+
 def _flag(output: Mapping[Any, Data], name: Data, number: int) -> bool | None:
     """Return a field that is true or false, or 1 or 0; ``None`` if the Output does not have it."""
     flag = output.get(name)
@@ -244,23 +259,25 @@ def _flag(output: Mapping[Any, Data], name: Data, number: int) -> bool | None:
     return bool(flag)
 
 
-def _answer(f: str, output: Mapping[Any, Data], fields: _OutputFields, number: int) -> Data:
-    """Return the answer in an Output; false stands for "not there" and for "not done".
+def _answer(call: GoCall, output: Mapping[Any, Data], fields: _OutputFields, number: int) -> Data:
+    """Set the flag of a call, and return its answer; false means "not there" or "not done".
 
     An old value is returned as ``{PREVIOUS: old}``, which the codec of registers understands.
     """
+    f = call.f
     is_present = _flag(output, fields.presence, number)
-    succeeded = _flag(output, fields.success, number)
+    succeeded = call.flag = _flag(output, fields.success, number)
+    if is_present is not None and (f in FETCHES or f in _LOOKUPS):
+        call.flag = is_present
     value, version = output.get(fields.value), output.get(fields.version)
-    if f in _FETCHES:
+    if f in FETCHES:
         if is_present is None and succeeded is False and not value:
             return None  # As in Go's ``value, ok := m[key]``.
         if is_present is False:
             return None
         return value if version is None else [value, version]
     if f in _LOOKUPS:
-        flag = succeeded if is_present is None else is_present
-        return value if flag is None else flag
+        return value if call.flag is None else call.flag
     if f == "cas" and succeeded is not None:
         return succeeded
     if succeeded is False and is_present is None:
@@ -312,7 +329,7 @@ def _meaning_of_error(f: str, error: str) -> str | None:
 
     # Some errors are answers, because they tell something about the state.
     name = error_name(error)
-    if NOT_FOUND_ERROR.fullmatch(name) and f in _FETCHES:
+    if NOT_FOUND_ERROR.fullmatch(name) and f in FETCHES:
         return "nothing found"
     if NOT_FOUND_ERROR.fullmatch(name) and (f in _LOOKUPS or f == "cas"):
         return "answered false"
@@ -332,9 +349,10 @@ def _extra(title: str, fields: Mapping[Any, Data], unused: Iterable[Data]) -> di
 
 def _require_known_values(call: GoCall, outputs: _OutputFields, number: int) -> None:
     """Refuse a call whose value may be in an unknown field; to go on would take it for nil."""
+    # A get may answer {"Data": "a"}, and a put may have the Input {"Op": "put", "Data": "a"}.
     structs = {name.partition(".")[0] for name in call.extra or ()}
     has_answer = outputs.value is not None or outputs.presence is not None
-    if "Output" in structs and call.f in _FETCHES and call.type == "ok" and not has_answer:
+    if "Output" in structs and call.f in FETCHES and call.type == "ok" and not has_answer:
         raise MalformedRecord("has no field Value with the answer of this call", number, "result")
 
     lacks_argument = call.f in WRITES and call.input is None

@@ -33,6 +33,8 @@ _USUAL_COUNT: Final = len(_USUAL_ROLES)
 _usual_values: Final = itemgetter(*_USUAL_ROLES)
 _JEPSENS_FIELDS: Final = frozenset({*_USUAL_ROLES, "key", "error", "node", "exception"})
 """A record with only these names needs no translation."""
+_CANDIDATES_MAX: Final = 100
+"""With more calls in progress, to match entries without a process would take quadratic time."""
 _IGNORED: Final = frozenset({"op-index", "debug", "client"})
 """Jepsen and its tests add these fields without changing what an entry means."""
 
@@ -66,7 +68,7 @@ def transcript_of(maps: Iterable[tuple[int, Data]], renames: Mapping[str, str]) 
     if reader.clients.named:
         assign_process_ids(entries)
     notes = (NO_PROCESS_NOTE,) if reader.clients.has_anonymous else ()
-    return Transcript(entries, reader.nemesis, notes=notes)
+    return Transcript(entries, reader.nemesis, notes=notes, has_results=reader.has_results)
 
 
 class _Reader:
@@ -81,10 +83,12 @@ class _Reader:
         self.entries: list[HistoryEntry] = []
         self.nemesis: list[HistoryEntry] = []
         self.clients = _Clients()
+        self.has_results = False
         self.types: dict[Any, str] = {}
         self.functions: dict[Any, str] = {}
 
     def add(self, record: Any, number: int) -> None:
+        # Jepsen's own names are their roles, so only other records need a layout.
         fields, layout = record, None
         if type(record) is not dict or not _JEPSENS_FIELDS.issuperset(record):
             layout = layout_of(record, _ROLES, number)
@@ -113,6 +117,8 @@ class _Reader:
         if layout is not None:
             entry.final = get("final") is True
             _add_unknown_fields(entry, record, layout)
+            if entry.result_field is not None:
+                self.has_results = True
         self.entries.append(entry)
 
 
@@ -131,14 +137,10 @@ def _add_unknown_fields(entry: HistoryEntry, record: Mapping[Any, Data], layout:
     entry.record = record
     entry.missing = layout.missing
 
-    # Jepsen puts an answer into the value. A ``result`` is one only if the value has nothing.
     if (result := layout.names.get("result")) is not None:
-        if entry.type == "ok" and entry.value is None:
-            entry.value = record[result]
-            entry.is_return_value = True
-            entry.missing -= {"value"}
-        else:
-            unknown[str(result)] = record[result]
+        entry.result_field = result
+        if record[result] is not None:
+            unknown[result] = record[result]
     if unknown:
         entry.unknown_fields = tuple(unknown)
         entry.extra = unknown
@@ -170,7 +172,7 @@ class _Clients(ClientNumbers):
             return number
 
         candidates = list(self._pending)
-        if len(candidates) > 1:
+        if 1 < len(candidates) <= _CANDIDATES_MAX:
             candidates = [at for at in candidates if _completes(entry, self._pending[at])]
         if self._pending and len(candidates) != 1:
             raise MalformedRecord(

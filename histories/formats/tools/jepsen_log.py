@@ -21,7 +21,6 @@ from typing import Final, cast
 from msgspec import Struct, field
 
 from hearsay.base.saved_text import Location
-from hearsay.base.units import SECOND
 from hearsay.histories.cluster.log_lines import without_escapes
 from hearsay.histories.errors import MalformedHistory
 from hearsay.histories.formats.entry import Data
@@ -68,7 +67,6 @@ class LogFile(Struct, frozen=True):
             UnreadableHistory: The file cannot be opened or read.
         """
         lines = self._entries(progress)
-        latest_ns = 0
         while batch := list(islice(lines, _BATCH_LINES)):
             parsed = self._values(batch)
             for (number, parts), items in zip(batch, parsed, strict=True):
@@ -88,12 +86,7 @@ class LogFile(Struct, frozen=True):
 
                 timestamp = _TIMESTAMP.search(parts["head"]) if self.has_prefix else None
                 if timestamp and (now_ns := parse_date(timestamp[0])) is not None:
-                    # Two threads may log 10.355 s and then 10.354 s.  The lines are in the true
-                    # order, so the second gets 10.355 s, too.  But a step back by a second or more
-                    # (a guess) is kept: another log begins there.
-                    begins_other_log = now_ns <= latest_ns - SECOND
-                    latest_ns = now_ns if begins_other_log else max(now_ns, latest_ns)
-                    entry["time"] = latest_ns
+                    entry["time"] = now_ns
                 yield number, entry
 
     def locate(self, number: int, name: str) -> Location:

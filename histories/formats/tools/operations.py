@@ -5,7 +5,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Mapping
+from collections.abc import Iterable, Mapping, Sequence
 from typing import Any, Final, NamedTuple
 
 from msgspec.structs import replace
@@ -22,12 +22,13 @@ from hearsay.histories.formats.entry import (
     is_err_maybe,
 )
 from hearsay.histories.formats.fields import (
+    error_in_answer,
     error_text,
     layout_of,
-    outcome_in_answer,
     plain_name,
     type_named,
 )
+from hearsay.histories.formats.results import refuse_vague_result
 from hearsay.histories.formats.syntax.timestamps import parse_time
 from hearsay.histories.formats.tools.jepsen import NEMESIS
 from hearsay.histories.formats.transcript import Transcript
@@ -48,6 +49,7 @@ def transcript_of(maps: Iterable[tuple[int, Data]], renames: Mapping[str, str]) 
     """Convert records, each with its index; they may come in any order.  Raises MalformedRecord."""
     clients = ClientNumbers()
     pairs = [_entry_pair(record, number, clients, renames) for number, record in maps]
+    _take_answers_from_values([pair for pair in pairs if pair.invocation.f in READS])
     pairs.sort(key=lambda pair: (pair.invocation.time, pair.completion.time))
     entries = [entry for pair in pairs for entry in pair]
     assign_process_ids(entries)
@@ -89,8 +91,9 @@ def _entry_pair(
 
     error = error_text(fields.get("error")) or error_text(fields.get("exception"))
     outcome = fields.get("type")
-    if outcome is None:
-        outcome = outcome_in_answer(f, invocation.value, fields.get("result"))
+    if outcome is None and not error:
+        error = error_in_answer(f, invocation.value, fields.get("result"))
+        outcome = type_named(error)
     kind = _completion_type(outcome, error, number, has_end=end is not None)
     # A client that gave up may have called again before ``end``. Ending the entry at ``start``
     # keeps its calls apart, and the operation stays open anyway.
@@ -100,23 +103,39 @@ def _entry_pair(
         invocation, type=kind, time=ended, error=error, unknown_fields=(), record=None
     )
 
-    # A row of a table has both columns, and a read may fill either.
-    is_in_value = f in READS and fields.get("result") is None and fields.get("value") is not None
-    if "result" in fields and not is_in_value:
+    if "result" in fields:
         completion.value = fields["result"]
+        if kind == "ok":
+            refuse_vague_result(completion, invocation.value)
         completion.is_return_value = True
         completion.record = {RESULT_FIELD: fields["result"]}
-    elif f in READS:
-        invocation.value = None  # The value of a read is its answer.
     return _EntryPair(invocation, completion)
 
 
+def _take_answers_from_values(reads: Sequence[_EntryPair]) -> None:
+    """Take the value of a read for its answer, unless it has a result.
+
+    A row of a table has both columns. There the results count only if some read has one.
+    """
+    has_results = any(end.is_return_value and end.value is not None for _, end in reads)
+    for invocation, completion in reads:
+        is_answered_by_result = completion.is_return_value and (
+            has_results or _has_input(invocation)
+        )
+        if not is_answered_by_result:
+            completion.value, invocation.value = invocation.value, None
+            completion.is_return_value = False
+
+
+def _has_input(invocation: HistoryEntry) -> bool:
+    return invocation.value is None or "input" in map(plain_name, invocation.record)
+
+
 def _missing_roles(fields: Mapping[str, Data], f: str) -> frozenset[str]:
-    missing = {role for role in ("process", "key", "value", "type") if fields.get(role) is None}
+    roles = ("process", "key", "value", "type", "end")
+    missing = {role for role in roles if fields.get(role) is None}
     if "result" in fields and f in READS:
         missing.discard("value")
-    if "end" not in fields:
-        missing.add("end")
     return frozenset(missing)
 
 

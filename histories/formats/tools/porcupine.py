@@ -31,7 +31,8 @@ from hearsay.histories.formats.entry import (
 )
 from hearsay.histories.formats.fields import Layout, find_name, layout_of, plain_name
 from hearsay.histories.formats.syntax.timestamps import parse_time
-from hearsay.histories.formats.tools.go_structs import WRITES, GoCall, StructReader
+from hearsay.histories.formats.tools.go_habits import settle_answers
+from hearsay.histories.formats.tools.go_structs import FETCHES, WRITES, GoCall, StructReader
 from hearsay.histories.formats.transcript import Transcript
 
 NEVER_RETURNED: Final = "never returned"
@@ -75,12 +76,12 @@ def operation_of(
 ) -> Operation:
     """Return an operation; ``returned`` is the time in the file, which may stand for "never"."""
     # Porcupine knows no unknown outcomes, so its users write the largest number that they have, or
-    # leave the field at 0 or -1.
+    # leave the field at 0, -1 or the year 1.
     if (
         returned is None
         or returned >= _NEVER_RETURNED_FROM
         or returned in _NEVER_RETURNED_TIMES
-        or (returned < called and returned in {0, -1})
+        or (returned < called and returned <= 0)
     ):
         call.type, call.output = "info", None
         call.error = call.error or NEVER_RETURNED
@@ -118,7 +119,12 @@ def operations_of(
         call = structs.read(get(value), get(result), get(outcome), get(error), number)
         if layout.unknown or call.extra:
             _add_unknown_fields(call, record, layout)
-        yield operation_of(number, client, called, returned, call)
+        operation = operation_of(number, client, called, returned, call)
+        if result is None and call.type == "ok" and call.f in FETCHES:
+            raise MalformedRecord(
+                "the call has returned, but has no Output with its answer", number
+            )
+        yield operation
 
 
 def _interval(fields: Mapping[str, Data], number: int) -> tuple[float, float | None]:
@@ -134,9 +140,12 @@ def _add_unknown_fields(call: GoCall, record: Mapping[Any, Data], layout: Layout
     call.unknown_fields = (*unknown, *(call.extra or ()))
     call.extra = others | (call.extra or {})
 
+    # An unknown field may stand in for any of these; see ``unknown_fields``.
     missing = set(layout.missing & {"process", "end"})
     if "result" in layout.missing:
         missing.add("output")
+    if call.input is None and call.f not in FETCHES:
+        missing.add("value")
     if call.key is None:
         missing.add("key")
     if not call.has_status:
@@ -151,6 +160,8 @@ def transcript_of(operations: Iterable[Operation]) -> Transcript:
     time. So if any calls of a client overlap, each call of that client gets its own process.
     """
     ordered = sorted(operations, key=attrgetter("called", "freed"))
+    settle_answers([operation.call for operation in ordered])
+    _restore_client_zero(ordered)
     without_process = _overlapping_clients(ordered) | {None}
     returning_old = _writes_returning_old(ordered)
     lowest_client = min([operation.client or 0 for operation in ordered], default=0)
@@ -232,7 +243,7 @@ def _join_events(maps: Iterable[tuple[int, Data]]) -> dict[int, dict[Data, Any]]
         except ValueError as error:
             raise MalformedRecord(str(error), number) from error
         word, call_id, value = (fields.pop(name, None) for name in names)
-        kind = _KINDS.get(to_text(word).lower())
+        kind = "call" if word is None else _KINDS.get(to_text(word).lower())  # Go may omit false.
         if kind is None or call_id is None:
             raise MalformedRecord("an event needs an Id, and a Kind that is false or true", number)
         if names[2] is None and any(isinstance(item, dict) for item in fields.values()):
@@ -286,6 +297,14 @@ def _writes_returning_old(operations: Sequence[Operation]) -> set[str]:
                 old_value_votes[call.f] += 1 if was_written else -1
     # If all answers of a function only repeat what was written, they are not old values.
     return {f for f, votes in old_value_votes.items() if votes >= 0} & differing
+
+
+def _restore_client_zero(operations: Sequence[Operation]) -> None:
+    """Give client 0 the calls without a client, if it alone is missing: Go's ``omitempty``."""
+    clients = {operation.client for operation in operations}
+    if None in clients and 0 not in clients and len(clients) > 1:
+        for operation in operations:
+            operation.client = operation.client or 0
 
 
 def _overlapping_clients(operations: Sequence[Operation]) -> set[int | None]:

@@ -3,14 +3,18 @@
 from __future__ import annotations
 
 import json
+from datetime import UTC, datetime, timedelta
 from pathlib import Path
 from typing import Any
 
 import pytest
 
 from hearsay import check
+from hearsay.base.errors import BadInput
+from hearsay.cli.inspecting.export import export_target
 from hearsay.histories.errors import MalformedHistory
 from tests.histories.formats.spellings import (
+    FORMATS,
     Call,
     Record,
     jepsen_entries,
@@ -278,3 +282,168 @@ def test_every_format_refuses_a_line_past_the_limit(
     for module in ("text_file", "record_file"):
         monkeypatch.setattr(f"hearsay.histories.formats.syntax.{module}.VALUE_CHARS_MAX", 1000)
     assert "longer than 1,000 characters" in told(tmp_path, start + "1, " * 1000 + "\n")
+
+
+def test_json_lines_have_jepsens_defaults_as_a_list_has(tmp_path: Path) -> None:
+    entries = [
+        {"process": 0, "type": kind, "f": "read", "value": value}
+        for kind, value in (("invoke", None), ("ok", {"0": 105, "1": -5}))
+    ]
+    for text in (json_lines(entries), json.dumps(entries)):
+        assert "negative balance" in told(tmp_path, text, workload="bank")
+
+
+def in_turn(*calls: Record) -> list[Record]:
+    """Return records of operations that one client makes one after another."""
+    return [{"process": 0, "start": 2 * at, "end": 2 * at + 1} | c for at, c in enumerate(calls)]
+
+
+def go_calls(*calls: tuple[Record, Record]) -> list[Record]:
+    return [
+        {"ClientId": 0, "Input": request, "Output": output, "Call": 2 * at, "Return": 2 * at + 1}
+        for at, (request, output) in enumerate(calls)
+    ]
+
+
+@pytest.mark.parametrize(
+    ("result", "word"),
+    [(True, "Valid"), (None, "Valid"), (False, "Invalid"), (0, "Refused"), ("timeout", "Refused")],
+)
+def test_the_result_of_an_entry_is_its_answer(result: object, word: str, tmp_path: Path) -> None:
+    calls: list[Any] = [
+        ("write", 1, {}),
+        ("cas", [1, 2], {"result": result}),
+        ("read", None, {"result": 2}),
+    ]
+    entries = [
+        {"process": 0, "type": kind, "f": f, "value": value} | more
+        for f, value, answer in calls
+        for kind, more in (("invoke", {}), ("ok", answer))
+    ]
+    assert told(tmp_path, entries).startswith(word)
+
+
+GET: Record = {"Op": "get"}
+
+
+def put(value: object) -> Record:
+    return {"Op": "put", "Value": value}
+
+
+def cas(old: int, new: int) -> Record:
+    return {"Op": "cas", "Old": old, "New": new}
+
+
+@pytest.mark.parametrize(
+    ("before", "valid", "invalid"),
+    [
+        ([(put(1), {}), (cas(1, 2), {"Ok": True}), (cas(7, 3), {})], {"Value": 2}, {"Value": 3}),
+        ([(put(1), {"Ok": True}), (put(2), {})], {"Value": 1}, {"Value": 9}),
+        ([(put(1), {}), (put(0), {})], {"Found": True}, {"Found": True, "Value": 1}),
+        ([(put(1), {}), ({"Op": "put"}, {})], {"Found": True}, {"Found": True, "Value": 1}),
+        ([(put(1), {}), (put(2), {})], {"Value": 2, "Version": 7}, {"Value": 1, "Version": 7}),
+        (
+            [(put(n), {"Found": False, "Success": n == 1}) for n in (1, 2)],
+            {"Found": True, "Value": 1},
+            {"Found": False, "Value": 0},
+        ),
+    ],
+)
+def test_the_whole_file_shows_what_a_go_struct_means(
+    before: list[tuple[Record, Record]], valid: Record, invalid: Record, tmp_path: Path
+) -> None:
+    assert told(tmp_path, go_calls(*before, (GET, valid))).startswith("Valid")
+    assert told(tmp_path, go_calls(*before, (GET, invalid))).startswith("Invalid")
+
+
+def test_a_read_of_gos_zero_value_may_mean_absent(tmp_path: Path) -> None:
+    records = go_calls((GET, {"Value": 0}), (put(1), {}), (GET, {"Value": 1}))
+    assert "add it as --initial" in told(tmp_path, records)
+    assert told(tmp_path, records, initial=0).startswith("Valid")
+    assert told(tmp_path, go_calls((put(1), {}), (GET, {"Value": 0}))).startswith("Invalid")
+
+
+def test_go_may_omit_client_0(tmp_path: Path) -> None:
+    records = porcupine_operations([*WRITES, Call(0, "read", "x", 1, "ok", 50, 60), FRESH[2]])
+    for record in records[:3]:
+        del record["ClientId"]
+    options = {"model": "register", "consistency_model": "sequential"}
+    assert told(tmp_path, records, **options).startswith("Invalid")
+
+
+@pytest.mark.parametrize("read", [1, 5])
+def test_an_unknown_field_may_be_the_argument(read: int, tmp_path: Path) -> None:
+    go = go_calls(({"Op": "inc", "Delta": 5}, {}), (GET, {"Value": read}))
+    own = in_turn({"f": "inc", "amount": 5}, {"f": "read", "value": read})
+    for records in (go, own):
+        assert "is the value" in told(tmp_path, records, model="counter")
+
+
+def test_a_number_that_marks_some_calls_may_be_their_outcome(tmp_path: Path) -> None:
+    records = in_turn(
+        {"f": "write", "value": 1, "http": 200},
+        {"f": "write", "value": 2, "http": 503},
+        {"f": "read", "value": 1, "http": 200},
+    )
+    assert "'http' is a sign of how the call ended" in told(tmp_path, records)
+
+
+def test_whole_floats_are_integers_in_json_and_may_be_in_dicts(tmp_path: Path) -> None:
+    records = in_turn({"f": "write", "value": 2}, {"f": "read", "value": 2.0})
+    assert told(tmp_path, records).startswith("Valid")
+    assert "whether 2.0 is the same value as 2" in str(check(records))
+
+
+def test_a_read_has_its_answer_in_the_column_that_reads_fill(tmp_path: Path) -> None:
+    for column, other in (("value", "result"), ("result", "value")):
+        write = {"f": "write", "value": 1, "result": None}
+        records = in_turn(write, {"f": "read", column: 1, other: None})
+        assert told(tmp_path, records).startswith("Valid")
+    by_input = in_turn(
+        {"op": "get", "input": "y", "output": None},
+        {"op": "put", "input": ["x", 1], "output": None},
+        {"op": "get", "input": "x", "output": 1},
+    )
+    assert told(tmp_path, by_input).startswith("Valid")
+
+
+def test_a_key_may_be_both_in_its_field_and_in_the_value(tmp_path: Path) -> None:
+    entries = [e | {"value": [e["key"], e["value"]]} for e in jepsen_entries(TWO_KEYS)]
+    assert told(tmp_path, entries).startswith("Valid")
+
+
+def test_times_as_texts_can_still_contradict_the_lines(tmp_path: Path) -> None:
+    entries = sorted(jepsen_entries(STALE), key=lambda entry: entry["time"] not in (10, 20, 50, 60))
+    for entry in entries:
+        entry["ts"] = f"10:00:{entry.pop('time')}"
+    assert "'ts' is the time" in told(tmp_path, entries)
+
+
+def test_the_times_of_a_log_count_even_if_they_go_back_by_a_moment(tmp_path: Path) -> None:
+    write = FORMATS["jepsen-log"].write
+    assert write is not None
+    early = [Call(0, "write", "x", 1, "ok", 600, 700), Call(1, "read", "x", 1, "ok", 200, 300)]
+    by_client = sorted(jepsen_entries(early), key=lambda entry: entry["process"])
+    assert told(tmp_path, write(by_client)).startswith("Invalid")
+
+
+def test_dates_in_dicts_must_be_of_one_kind() -> None:
+    aware = datetime(2026, 3, 2, tzinfo=UTC)
+    read = {"f": "read", "value": 1, "start": aware, "end": aware + timedelta(seconds=1)}
+    assert check([read], initial=1).word != "invalid"
+    with pytest.raises(MalformedHistory, match="a time zone"):
+        check([read, read | {"start": aware.replace(tzinfo=None), "end": None}])
+
+
+def test_a_read_of_a_list_that_is_no_list_is_refused(tmp_path: Path) -> None:
+    records = in_turn({"f": "txn", "value": [["r", 1, None]], "result": [["r", 1, "1 2"]]})
+    assert "must return a list" in told(tmp_path, records, workload="list-append")
+
+
+def test_an_export_does_not_settle_an_open_question(tmp_path: Path) -> None:
+    (path := tmp_path / "answers").write_text(json_lines(jepsen_entries(STALE)[1::2]))
+    with pytest.raises(BadInput, match="the export depends on when the calls began"):
+        export_target(str(path), "edn", str(tmp_path / "out"), tmp_path)
+    path.write_text(json_lines(with_name(jepsen_entries(STALE), "time", "ts")))
+    export_target(str(path), "edn", str(tmp_path / "out"), tmp_path)
+    assert check(tmp_path / "out").word == "invalid"

@@ -157,7 +157,7 @@ def test_binary_garbage_is_one_error(tmp_path: Path) -> None:
         (("--model", "telepathy"), "--model: 'telepathy' is not one of register, "),
         (("--initial", "{"), "--initial"),
         (("--initial", "[1]"), "--initial"),
-        (("--format", "yaml"), "--format: 'yaml' is not one of journal, notation, jepsen-edn"),
+        (("--format", "yaml"), "--format: 'yaml' is not one of journal, notation, operations"),
     ],
 )
 def test_bad_options_exit_2(valid: Path, arguments: tuple[str, ...], problem: str) -> None:

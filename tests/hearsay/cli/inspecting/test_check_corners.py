@@ -134,8 +134,8 @@ CORNERS = {
     ),
     "a write that answers false": (
         "--model cas-register",
-        porcupine(("put", 1, "?"), ("get", None, 1)),
-        *("true", "false"),
+        porcupine(("put", 1, True), ("put", 2, "?"), ("get", None, 1)),
+        *("false", "true"),
     ),
     "a removal that found nothing": (
         "--model set",
