@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections import defaultdict
 from collections.abc import Callable, Generator, Iterable, Iterator
 from dataclasses import dataclass, replace
 from itertools import islice
@@ -24,7 +25,7 @@ from hearsay.checker.verdicts.verdict import (
     conclude,
     with_loss,
 )
-from hearsay.histories.calls.call import GenerateId, function_name
+from hearsay.histories.calls.call import Append, GenerateId, Ok, Read, Write, function_name
 from hearsay.histories.calls.user_calls import restore_calls
 from hearsay.histories.history import History
 
@@ -93,7 +94,7 @@ def count_observations(history: History) -> Observations:
 
     If there are none, ``Observations.left_out`` says why. Cost: O(n).
     """
-    used = history.observations()
+    used = history.observations() or _count_racing_empty_reads(history)
     if used == 1 and all(type(op.call) is GenerateId for op in history.first_of_each_function()):
         # A lone identifier cannot be a duplicate, so it checks nothing.
         alone = (("generated identifiers with no other to compare with", 1),)
@@ -103,6 +104,30 @@ def count_observations(history: History) -> Observations:
         what="answers that revealed state",
         left_out=() if used else count_by_outcome(history),
     )
+
+
+def _count_racing_empty_reads(history: History) -> int:
+    """Count the reads that returned the text "" while their key was being written.
+
+    An empty answer usually shows nothing. But in Porcupine's own example, a get overlaps a put and
+    returns "": it has come first. Unlike nil, that is a value which the client has reported.
+    """
+    count = 0
+    written_until: dict[str, int] = {}
+    reads_until = defaultdict[str, list[int]](list)  # The ends of those that are not counted yet.
+    for op in history.ops:
+        if not isinstance(op.outcome, Ok):
+            continue
+        key = op.call.key
+        if isinstance(op.call, Write | Append):
+            written_until[key] = max(op.completed, written_until.get(key, -1))
+            count += sum(end >= op.invoked for end in reads_until.pop(key, ()))
+        elif isinstance(op.call, Read) and op.outcome.values == ("",):
+            if written_until.get(key, -1) >= op.invoked:
+                count += 1
+            else:
+                reads_until[key].append(op.completed)
+    return count
 
 
 def count_by_outcome(history: History) -> tuple[tuple[str, int], ...]:
