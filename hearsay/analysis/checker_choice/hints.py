@@ -208,5 +208,8 @@ def initial_state_hint(history: History, evidence: Iterable[Op], *, in_real_time
     if key not in seen or len(set(map(value_key, seen.values()))) > 1:
         # One value for all keys would turn the first reads of the others into violations.
         return f"{message} If the keys did not begin empty, add {unknown}"
-    quoted = quote_word(printable_json(seen[key]))
+    try:
+        quoted = quote_word(printable_json(seen[key]))
+    except TypeError:  # JSON has no sets.
+        return f"{message} If it did not begin empty, add {unknown}"
     return f"{message} If it did not begin empty, add --initial {quoted}, or {unknown}"
