@@ -39,12 +39,20 @@ def check_with_rivals(
         other = check(reading, budget=replace(budget, on_violation=passed_deadline))
         # A meaning for which little speaks counts only if it explains the whole history.
         is_unlikely = rival.doubts == Doubts.INVALID
-        if other.word == result.word or (is_unlikely and not other):
+        if other.word == result.word or (is_unlikely and not _finds_nothing_wrong(other)):
             continue
         detail = f"the verdict depends on {rival.question}"
         undecided = Inconclusive(Cause.INCOMPLETE_EVIDENCE, detail)
         return replace(result, verdicts={"file": undecided}, notes=parsed.notes)
     return result
+
+
+def _finds_nothing_wrong(result: Result) -> bool:
+    match result.overall:
+        case Valid() | Inconclusive(cause=Cause.NOTHING_TO_CHECK):
+            return True
+        case _:
+            return False
 
 
 def _doubts(rival: Rival, result: Result, spec: CheckSpec) -> bool:

@@ -34,7 +34,7 @@ from hearsay.histories.formats.codecs.base import NIL_READ, NO_KEY_READ, to_text
 from hearsay.histories.formats.entry import HistoryEntry
 from hearsay.histories.formats.nemesis_entries import faults_of
 from hearsay.histories.formats.parsed import ParsedHistory, Reading
-from hearsay.histories.formats.results import with_results
+from hearsay.histories.formats.results import refuse_vague_answers, with_results
 from hearsay.histories.formats.times import in_index_order, times_of
 from hearsay.histories.formats.transcript import Transcript
 from hearsay.histories.history import History, InitialState
@@ -66,6 +66,8 @@ def assemble(transcript: Transcript, codec: Codec) -> ParsedHistory:
         times_ns = [times_ns[position] for position in times.order]
     if transcript.has_results:
         entries = with_results(entries)
+    if transcript.has_results or transcript.is_porcupine:
+        refuse_vague_answers(entries, zero_is_unused=transcript.is_porcupine)
 
     adapted = codec.adapt_to(entries)
     if transcript.nil_is_absent:

@@ -8,6 +8,7 @@ from typing import Final
 from hearsay.histories.formats.entry import Data
 from hearsay.histories.formats.fields import FIELD_NAMES, names_of, plain_name, type_named
 from hearsay.histories.formats.tools import plume
+from hearsay.histories.formats.tools.jepsen import NEMESIS
 from hearsay.histories.formats.tools.jepsen_log import format_of_log
 from hearsay.histories.text.notation_parser import is_notation
 
@@ -60,7 +61,8 @@ def format_of_record(first: Data) -> str:
         # Porcupine's Input names the function; the record may repeat it.
         has_f = set(FIELD_NAMES["f"]).isdisjoint(map(plain_name, request))
 
-    if "invoke" in types or (has_f and not has_start):
+    is_nemesis = plain_name(fields.get("process")) == NEMESIS
+    if "invoke" in types or (is_nemesis and types) or (has_f and not has_start):
         return "jepsen"
     if has_f:
         return "operations"

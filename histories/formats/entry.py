@@ -46,11 +46,11 @@ class HistoryEntry(Struct, gc=False):
             Jepsen's, a completion repeats the value of its invocation, and may fill it in or
             correct it.
         unknown_fields: The names of the record's fields that mean nothing to us.
-        record: The whole map, if it has other names than Jepsen's: a user's call may have these.
+        record: The fields that a user's call may have, if the map has other names than Jepsen's.
         extra: The fields to show beside the operation, by name: the unknown ones, and those that
             exist only to be shown, such as Porcupine's ``Metadata``.
-        missing: If there is an ``extra``, the roles that the record lacks (see ``fields``).
-        result_field: The name of a field of ``record`` that may have the answer; see ``results``.
+        missing: The roles that the record lacks (see ``fields``), where that may matter.
+        result_field: The file's name for ``record[RESULT_FIELD]``; see ``results``.
     """
 
     number: int

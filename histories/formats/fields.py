@@ -51,11 +51,7 @@ UPDATES: Final = frozenset(
     | {"acquire", "lock", "release", "unlock", "transfer"}
 )
 """The stock functions that change something, and need not answer with a stored value."""
-_ERROR_NAMES: Final = (*FIELD_NAMES["error"], *FIELD_NAMES["exception"])
-_SOUNDS_LIKE_ERROR: Final = re.compile(
-    r"^(?:Err[A-Z]|ERR\b)|(?i:error\b|exception\b|timed? ?out\b)"
-)
-_NO_ERROR: Final = frozenset({"", "ok", "success", "none", "nil", "null"})
+_NO_ERROR: Final = frozenset({"", "ok", "success", "none", "nil", "null", "noerror", "na", "nan"})
 _PUNCTUATION: Final = re.compile(r"[\W_]")
 
 
@@ -82,25 +78,12 @@ def type_named(word: Data) -> str | None:
     return _TYPES.get(plain_name(word)) if isinstance(word, str) else None
 
 
-def error_in_answer(f: str, argument: Data, answer: Data) -> str:
-    """Return the answer of an update if it is an error, as in "write 3 -> timeout"; else ""."""
-    if f not in UPDATES or answer == argument:
-        return ""
-    if isinstance(answer, dict):
-        errors = (item for name, item in answer.items() if plain_name(name) in _ERROR_NAMES)
-        return next(filter(None, map(error_text, errors)), "")
-    if not isinstance(answer, str):
-        return ""
-    is_error = type_named(answer) in ("fail", "info") or _SOUNDS_LIKE_ERROR.search(answer)
-    return answer if is_error else ""
-
-
 def error_text(value: Data) -> str:
     """Return the error in a field that the records without one may have, too; "" if none."""
     if not value:
         return "an error" if value == {} else ""  # Go writes {} since its fields are private.
     text = to_text(value)
-    return "" if text.strip().strip("<>").lower() in _NO_ERROR else text
+    return "" if plain_name(text) in _NO_ERROR else text
 
 
 class Layout(Struct, frozen=True):

@@ -11,6 +11,7 @@ from collections.abc import Callable, Iterator, Sequence
 from dataclasses import replace
 from functools import partial
 from itertools import count
+from typing import Final
 
 from msgspec import structs
 
@@ -23,6 +24,14 @@ from hearsay.histories.formats.transcript import Transcript
 from hearsay.histories.formats.unknown_fields import UnknownFields, as_unknown_outcome
 from hearsay.histories.history import History
 from hearsay.histories.op import FOREVER, Op, ProcessId, replace_fields
+
+_ZERO_QUESTION: Final = (
+    'whether a value of 0 or "" means that the key was absent; if keys begin with that value, add'
+    " it as --initial, or use --model kv for texts"
+)
+_EMPTY_OUTPUT_QUESTION: Final = (
+    'whether a get without a Value has read 0 or "", or found no key; give its Output a field Found'
+)
 
 
 def assemble_with_rivals(transcript: Transcript, codec: Codec) -> ParsedHistory:
@@ -75,33 +84,50 @@ def _rivals(parsed: ParsedHistory, transcript: Transcript, codec: Codec) -> Iter
         )
         yield Rival(question, Doubts.INVALID, partial(read, partial(_false_as_unknown, entries)))
 
-    if transcript.is_porcupine and _reads_unwritten_zero(entries):
-        question = (
-            'whether a read of 0 or "" means that the key was absent; if keys begin with that'
-            " value, add it as --initial, or use --model kv for texts"
-        )
-        yield Rival(question, Doubts.INVALID, partial(read, partial(_zero_as_absent, entries)))
+    if transcript.is_porcupine and (question := _question_about_zero(entries)):
+        yield Rival(question, Doubts.INVALID, partial(read, partial(_without_zeros, entries)))
 
     if not transcript.in_order and not transcript.is_porcupine and _has_whole_float(entries):
         question = "whether 2.0 is the same value as 2; give all whole numbers the same type"
         yield Rival(question, Doubts.INVALID, partial(read, partial(_with_integers, entries)))
 
 
-def _is_read_of_zero(entry: HistoryEntry) -> bool:
+def _sees_zero(entry: HistoryEntry) -> bool:
+    """Return whether a read answers Go's zero value, or a compare-and-set expects it."""
+    if entry.f == "cas":
+        return isinstance(entry.value, list) and entry.value[:1] in ([0], [""])
     return entry.value in (0, "") and entry.type == "ok" and entry.f in READS
 
 
-def _reads_unwritten_zero(entries: Sequence[HistoryEntry]) -> bool:
-    """Return whether reads answer with Go's zero value, which no call has as its argument."""
-    zeros = [entry for entry in entries if entry.value in (0, "")]
-    return any(map(_is_read_of_zero, zeros)) and all(entry.type != "invoke" for entry in zeros)
+def _has_no_answer(entry: HistoryEntry) -> bool:
+    return "value" in entry.missing and entry.type == "ok" and entry.f in READS
 
 
-def _zero_as_absent(entries: Sequence[HistoryEntry]) -> list[HistoryEntry]:
-    return [
-        structs.replace(entry, value=None) if _is_read_of_zero(entry) else entry
-        for entry in entries
-    ]
+def _writes_zero(entry: HistoryEntry) -> bool:
+    if entry.type != "invoke":
+        return False
+    if entry.f == "cas" and isinstance(entry.value, list):
+        return entry.value[1:] in ([0], [""])
+    return entry.value in (0, "")
+
+
+def _question_about_zero(entries: Sequence[HistoryEntry]) -> str:
+    """Return what a file leaves open about Go's zero values, which may also stand for "absent"."""
+    if any(map(_writes_zero, entries)):
+        return _EMPTY_OUTPUT_QUESTION if any(map(_has_no_answer, entries)) else ""
+    return _ZERO_QUESTION if any(map(_sees_zero, entries)) else ""
+
+
+def _without_zeros(entries: Sequence[HistoryEntry]) -> list[HistoryEntry]:
+    """Return the entries in the other meaning that ``_question_about_zero`` asks about."""
+    if any(map(_writes_zero, entries)):
+        return [as_unknown_outcome(entry) if _has_no_answer(entry) else entry for entry in entries]
+
+    def as_absent(entry: HistoryEntry) -> HistoryEntry:
+        value = [None, *entry.value[1:]] if isinstance(entry.value, list) else None
+        return structs.replace(entry, value=value)
+
+    return [as_absent(entry) if _sees_zero(entry) else entry for entry in entries]
 
 
 def _has_whole_float(entries: Sequence[HistoryEntry]) -> bool:

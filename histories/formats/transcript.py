@@ -21,7 +21,7 @@ class Transcript(Struct, frozen=True):
         nemesis: Those of the nemesis, which become faults.
         left_out: Counts what the parser has left out, by reason.
         notes: Sentences about how the file was parsed.
-        has_results: True if some entry has a ``result_field``.
+        has_results: True if calls may have their answers in a field of their own.
         nil_is_absent: True if a read of nil means that the key was absent.
         in_order: True if the entries are meant to be in the order in which they happened.
         is_timeless: True if the format cannot say when calls happened.

@@ -51,6 +51,10 @@ _RESEMBLES: Final[Mapping[str, re.Pattern[str]]] = {
 }
 """For each role, the plain names that suggest it. "success" is a flag that says "ok" if true."""
 
+_HARMLESS: Final = re.compile(
+    r"(server|host|node|replica|leader|region|zone|datacenter|attempts?|retry|retries)(name|id)?$"
+)
+"""These say where or how often a call was made, and so are neither its key nor its outcome."""
 _FALSE_WORDS: Final = frozenset({"false", "no", "n", "0"})
 _CODES_MAX: Final = 3
 """A field with at most this many different numbers or flags may be a code for the outcome."""
@@ -157,6 +161,8 @@ class UnknownFields:
         """
         roles = [*self._times()]
         for name in self._holders:
+            if _HARMLESS.search(plain_name(name)):
+                continue
             roles += (*self._outcome(name), *self._argument(name))
             roles += (*self._key(name), *self._process(name))
         likely = [role for role in roles if Doubts.VALID in role.doubts]
@@ -210,7 +216,7 @@ class UnknownFields:
 
     def _key(self, name: str) -> Iterator[PossibleRole]:
         holders = self._holders[name]
-        if name.startswith("Output.") or self._has_keys_in_values:
+        if name.startswith("Output.") or _resembles(name, "type") or self._has_keys_in_values:
             return
         is_named_so = _resembles(name, "key")
         lacks_key = "key" in _lacked_by_all(holders)

@@ -77,7 +77,7 @@ def test_an_old_journal_keeps_its_line_numbers_and_its_torn_line(tmp_path: Path)
         events_of(HEADER + notes + '{"event":"settled","time":"late"}\n', tmp_path)
     assert raised.value.line == 3_002
 
-    torn = '{"event":"settled","time":3,"settled":true,"detail":""}'
+    torn = '{"event":"settled","time":3,"settled":true,"detail":"'
     assert len(events_of(HEADER + notes + torn, tmp_path)) == 3_001
 
 

@@ -41,6 +41,7 @@ from hearsay.histories.formats.entry import (
     calls_of,
     freeze_data,
 )
+from hearsay.histories.formats.fields import FIELD_NAMES
 
 _ENTRY_FIELDS: Final = frozenset({"process", "type", "f", "value", "time", "index", "error"})
 """The fields that belong to an entry itself, and never to its call."""
@@ -156,7 +157,9 @@ class UserCallCodec:
     def _repeats_arguments(self, invocation: HistoryEntry, completion: HistoryEntry) -> bool:
         if not strict_equal(freeze_data(completion.value), freeze_data(invocation.value)):
             return False
-        return self._arguments(invocation).uses_value
+        # The call may have a field ``v``, which is another name for the value.
+        fields, uses_value = self._arguments(invocation)
+        return uses_value or not fields.keys().isdisjoint(FIELD_NAMES["value"])
 
     def _answers(self, invocation: HistoryEntry, completion: HistoryEntry) -> tuple[Any, ...]:
         if _has_result_field(completion):
@@ -179,6 +182,8 @@ class UserCallCodec:
         record = invocation.record or {}
         declared = declared_fields(kind)
         given = record.keys() - _ENTRY_FIELDS
+        if "k" in given and "k" in {spec.name for spec in declared}:
+            fields = {}  # That is the call's own field, and no other name for the key.
         fields |= {spec.name: record[spec.name] for spec in declared if spec.name in given}
 
         # The value gives the rest, by name or by position.

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import re
 from collections.abc import Iterator
+from contextlib import suppress
 from itertools import chain
 from typing import Final, NamedTuple
 
@@ -75,7 +76,9 @@ class RecordFile(Struct, frozen=True):
         """Return where the record ``number`` starts, and where the value of each field does."""
         for chunk in self.chunks():
             if number < len(chunk.values):
-                spans = list(scan_spans(chunk.text[:SCAN_CHARS_MAX]))
+                spans: list[Span] = []
+                with suppress(BadSyntax):  # The parsers accept a little more than the scanner.
+                    spans.extend(scan_spans(chunk.text[:SCAN_CHARS_MAX]))
                 span = spans[number] if number < len(spans) else Span(_first_offset(chunk.text))
                 fields = {
                     name: chunk.location.after(chunk.original, offset)

@@ -21,7 +21,6 @@ from hearsay.histories.formats.codecs.registers import PREVIOUS
 from hearsay.histories.formats.entry import Data, MalformedRecord, error_name
 from hearsay.histories.formats.fields import (
     FIELD_NAMES,
-    error_in_answer,
     error_text,
     find_name,
     plain_name,
@@ -59,13 +58,14 @@ _EXPECTED: Final = ("expected", "old", "oldvalue", "from", "arg1")
 _NEW: Final = ("new", "newvalue", "replacement", "to", "arg2", "value")
 _PREVIOUS: Final = ("previous", "prev", "old", "oldvalue", "prevvalue", "previousvalue")
 _PRESENCE: Final = ("found", "exists", "existed", "present")
+_ABSENCE: Final = ("notfound", "missing", "absent", "empty")
 _SUCCESS: Final = (
     *("swapped", "added", "removed", "deleted", "acquired"),
     *("succeeded", "success", "ok"),
 )
 _STATUS: Final = tuple(name for name in FIELD_NAMES["type"] if name != "type")
 _SPARE: Final = frozenset(
-    {*_VALUES, *_EXPECTED, *_NEW, *_PREVIOUS, *_PRESENCE, *_SUCCESS, "version"}
+    {*_VALUES, *_EXPECTED, *_NEW, *_PREVIOUS, *_PRESENCE, *_ABSENCE, *_SUCCESS, "version"}
 )
 """These may be there for other kinds of calls, and then hold a zero value."""
 _PLAIN_VALUE: Final = "value"
@@ -117,6 +117,7 @@ class _OutputFields(Struct, frozen=True):
     previous: Any
     version: Any
     presence: Any
+    absence: Any
     success: Any
     is_unknown: Any
     status: Any
@@ -161,8 +162,6 @@ class StructReader:
             end_with_error(call, "unknown")
         elif status is not None or error is not None:
             _end_with_status(call, status, error_text(error), number)
-        if call.type == "ok" and type(call.output) in (str, dict):
-            end_with_error(call, error_in_answer(f, call.input, call.output))
 
         if inputs.unused or outputs.unused:
             call.extra = _extra("Input", request, inputs.unused) | _extra(
@@ -227,8 +226,9 @@ def _output_fields(f: str, names: tuple[Data, ...]) -> _OutputFields:
         if f in FETCHES or f in WRITES:
             version = find_name(names, ["version"])
 
+    absence = find_name(names, _ABSENCE) if f in FETCHES else None
     used = (
-        *(value, previous, version, presence, success, find_name(names, ["unknown"])),
+        *(value, previous, version, presence, absence, success, find_name(names, ["unknown"])),
         *(find_name(names, _STATUS), find_name(names, FIELD_NAMES["error"])),
     )
     return _OutputFields(*used, unused=tuple(name for name in names if name not in used))
@@ -245,7 +245,9 @@ def _argument(request: Mapping[Any, Data], fields: _InputFields) -> Data:
 
 def _answers_version(f: str, output: Mapping[Any, Data], fields: _OutputFields) -> bool:
     version = output.get(fields.version)
-    return version is not None if f in FETCHES else bool(version)  # A put may leave it at 0.
+    if f in FETCHES:
+        return version is not None
+    return bool(version) and not output.get(fields.value)  # See the end of ``_answer``.
 
 
 def _flag(output: Mapping[Any, Data], name: Data, number: int) -> bool | None:
@@ -259,13 +261,19 @@ def _flag(output: Mapping[Any, Data], name: Data, number: int) -> bool | None:
     return bool(flag)
 
 
+def _is_present(output: Mapping[Any, Data], fields: _OutputFields, number: int) -> bool | None:
+    if fields.absence is not None:
+        return not _flag(output, fields.absence, number)
+    return _flag(output, fields.presence, number)
+
+
 def _answer(call: GoCall, output: Mapping[Any, Data], fields: _OutputFields, number: int) -> Data:
     """Set the flag of a call, and return its answer; false means "not there" or "not done".
 
     An old value is returned as ``{PREVIOUS: old}``, which the codec of registers understands.
     """
     f = call.f
-    is_present = _flag(output, fields.presence, number)
+    is_present = _is_present(output, fields, number)
     succeeded = call.flag = _flag(output, fields.success, number)
     if is_present is not None and (f in FETCHES or f in _LOOKUPS):
         call.flag = is_present
@@ -294,7 +302,7 @@ def _answer(call: GoCall, output: Mapping[Any, Data], fields: _OutputFields, num
 
 def _end_with_status(call: GoCall, status: Data, error: str, number: int) -> None:
     """Set the outcome of a call by its status and its error, either of which may be blank."""
-    call.has_status = status not in (None, "")
+    call.has_status = status not in (None, "", 0)  # Go leaves an unused field at zero.
     kind = type_named(status) if call.has_status else "ok"
     if kind == "info":
         call.type, call.error = kind, error or str(status)
@@ -351,7 +359,9 @@ def _require_known_values(call: GoCall, outputs: _OutputFields, number: int) -> 
     """Refuse a call whose value may be in an unknown field; to go on would take it for nil."""
     # A get may answer {"Data": "a"}, and a put may have the Input {"Op": "put", "Data": "a"}.
     structs = {name.partition(".")[0] for name in call.extra or ()}
-    has_answer = outputs.value is not None or outputs.presence is not None
+    has_answer = any(
+        name is not None for name in (outputs.value, outputs.presence, outputs.absence)
+    )
     if "Output" in structs and call.f in FETCHES and call.type == "ok" and not has_answer:
         raise MalformedRecord("has no field Value with the answer of this call", number, "result")
 

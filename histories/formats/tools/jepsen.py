@@ -15,6 +15,7 @@ from typing import Any, Final
 from hearsay.histories.formats.codecs.base import to_text
 from hearsay.histories.formats.entry import (
     PROCESS_MAX,
+    RESULT_FIELD,
     ClientNumbers,
     Data,
     HistoryEntry,
@@ -134,11 +135,14 @@ def _type_of(fields: Mapping[str, Data], number: int) -> str:
 
 def _add_unknown_fields(entry: HistoryEntry, record: Mapping[Any, Data], layout: Layout) -> None:
     unknown = {str(name): record[name] for name in layout.unknown if name not in _IGNORED}
-    entry.record = record
+    # A user's call may have a field ``status`` of its own, unless that is the entry's type.
+    about_entry = [layout.names.get(role) for role in ("process", "type", "f", "time", "result")]
+    entry.record = {name: item for name, item in record.items() if name not in about_entry}
     entry.missing = layout.missing
 
     if (result := layout.names.get("result")) is not None:
         entry.result_field = result
+        entry.record[RESULT_FIELD] = record[result]
         if record[result] is not None:
             unknown[result] = record[result]
     if unknown:

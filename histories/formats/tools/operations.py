@@ -22,13 +22,11 @@ from hearsay.histories.formats.entry import (
     is_err_maybe,
 )
 from hearsay.histories.formats.fields import (
-    error_in_answer,
     error_text,
     layout_of,
     plain_name,
     type_named,
 )
-from hearsay.histories.formats.results import refuse_vague_result
 from hearsay.histories.formats.syntax.timestamps import parse_time
 from hearsay.histories.formats.tools.jepsen import NEMESIS
 from hearsay.histories.formats.transcript import Transcript
@@ -58,7 +56,7 @@ def transcript_of(maps: Iterable[tuple[int, Data]], renames: Mapping[str, str]) 
     unit = None
     if {float} <= set(map(type, times)) <= {int, float}:
         unit = guess_unit(times) or "s"  # Python's clocks return seconds as floats.
-    return Transcript(entries, nil_is_absent=True, in_order=False, time_unit=unit)
+    return Transcript(entries, has_results=True, nil_is_absent=True, in_order=False, time_unit=unit)
 
 
 def _entry_pair(
@@ -72,6 +70,8 @@ def _entry_pair(
     if not f:
         raise MalformedRecord("is missing: it names the call, such as read", number, "f")
 
+    # A user's call may have a field ``start`` of its own, but the record's is the time.
+    about_call = [layout.names.get(role) for role in ("start", "end", "type", "result", "error")]
     unknown = {str(name): record[name] for name in layout.unknown}
     invocation = HistoryEntry(
         number=number,
@@ -84,17 +84,13 @@ def _entry_pair(
         node=to_text(fields.get("node")),
         final=fields.get("final") is True,
         unknown_fields=tuple(unknown),
-        record=record,
+        record={name: item for name, item in record.items() if name not in about_call},
         extra=unknown or None,
         missing=_missing_roles(fields, f) if unknown else frozenset(),
     )
 
     error = error_text(fields.get("error")) or error_text(fields.get("exception"))
-    outcome = fields.get("type")
-    if outcome is None and not error:
-        error = error_in_answer(f, invocation.value, fields.get("result"))
-        outcome = type_named(error)
-    kind = _completion_type(outcome, error, number, has_end=end is not None)
+    kind = _completion_type(fields.get("type"), error, number, has_end=end is not None)
     # A client that gave up may have called again before ``end``. Ending the entry at ``start``
     # keeps its calls apart, and the operation stays open anyway.
     gave_up = kind == "info" and not is_err_maybe(error)
@@ -105,8 +101,6 @@ def _entry_pair(
 
     if "result" in fields:
         completion.value = fields["result"]
-        if kind == "ok":
-            refuse_vague_result(completion, invocation.value)
         completion.is_return_value = True
         completion.record = {RESULT_FIELD: fields["result"]}
     return _EntryPair(invocation, completion)
@@ -115,16 +109,16 @@ def _entry_pair(
 def _take_answers_from_values(reads: Sequence[_EntryPair]) -> None:
     """Take the value of a read for its answer, unless it has a result.
 
-    A row of a table has both columns. There the results count only if some read has one.
+    A row of a table has both columns. There the results count only if some read has one
+    that says more than "ok".
     """
-    has_results = any(end.is_return_value and end.value is not None for _, end in reads)
+    results = [completion.value for _, completion in reads if completion.is_return_value]
+    has_results = any(result is not None and type_named(result) != "ok" for result in results)
     for invocation, completion in reads:
-        is_answered_by_result = completion.is_return_value and (
-            has_results or _has_input(invocation)
-        )
-        if not is_answered_by_result:
-            completion.value, invocation.value = invocation.value, None
-            completion.is_return_value = False
+        if completion.is_return_value and (has_results or _has_input(invocation)):
+            continue
+        completion.value, invocation.value = invocation.value, None
+        completion.is_return_value = False
 
 
 def _has_input(invocation: HistoryEntry) -> bool:

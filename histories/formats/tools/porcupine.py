@@ -17,6 +17,7 @@ from operator import attrgetter
 from typing import Any, Final
 
 from msgspec import Struct
+from msgspec.structs import replace
 
 from hearsay.histories.formats.codecs.base import is_same, to_text
 from hearsay.histories.formats.codecs.registers import PREVIOUS
@@ -38,6 +39,7 @@ from hearsay.histories.formats.transcript import Transcript
 NEVER_RETURNED: Final = "never returned"
 
 _ROLES: Final = ("process", "value", "start", "result", "end", "type", "error")
+_LACKS_VALUE: Final = frozenset({"value"})
 _NEVER_RETURNED_FROM: Final = 2**62 - 1
 """Half of MaxInt64; as nanoseconds since 1970, it lies in the next century."""
 _NEVER_RETURNED_TIMES: Final = frozenset({2**31 - 1, 2**32 - 1, 2**53 - 1})
@@ -160,7 +162,8 @@ def transcript_of(operations: Iterable[Operation]) -> Transcript:
     time. So if any calls of a client overlap, each call of that client gets its own process.
     """
     ordered = sorted(operations, key=attrgetter("called", "freed"))
-    settle_answers([operation.call for operation in ordered])
+    left_out = Counter[str]()
+    settle_answers([operation.call for operation in ordered], left_out)
     _restore_client_zero(ordered)
     without_process = _overlapping_clients(ordered) | {None}
     returning_old = _writes_returning_old(ordered)
@@ -189,6 +192,8 @@ def transcript_of(operations: Iterable[Operation]) -> Transcript:
             number, process, call.type, call.f, output, operation.freed, None, call.key, call.error
         )
         invocation.is_return_value = completion.is_return_value = True
+        if call.lacks_value and call.flag is None:
+            completion.missing = _LACKS_VALUE
         if call.extra or call.unknown_fields:
             invocation.unknown_fields = call.unknown_fields
             invocation.extra = completion.extra = call.extra
@@ -200,7 +205,12 @@ def transcript_of(operations: Iterable[Operation]) -> Transcript:
     if next_lone_client < -1:
         assign_process_ids(entries)
     return Transcript(
-        entries, notes=tuple(sorted(notes)), nil_is_absent=True, in_order=False, is_porcupine=True
+        entries,
+        left_out=left_out,
+        notes=tuple(sorted(notes)),
+        nil_is_absent=True,
+        in_order=False,
+        is_porcupine=True,
     )
 
 
@@ -229,7 +239,7 @@ def transcript_of_events(
     for entry in entries:
         entry.time = None
         entry.missing -= {"end", "output"}
-    return Transcript(entries, notes=transcript.notes, nil_is_absent=True, is_porcupine=True)
+    return replace(transcript, entries=entries, in_order=True)
 
 
 def _join_events(maps: Iterable[tuple[int, Data]]) -> dict[int, dict[Data, Any]]:

@@ -3,12 +3,15 @@
 from __future__ import annotations
 
 import json
+from collections.abc import Iterator
+from dataclasses import dataclass
 from datetime import UTC, datetime, timedelta
 from pathlib import Path
 from typing import Any
 
 import pytest
 
+import hearsay
 from hearsay import check
 from hearsay.base.errors import BadInput
 from hearsay.cli.inspecting.export import export_target
@@ -82,7 +85,7 @@ def test_harmless_fields_leave_the_verdict_alone(
     records = write(calls)
     for at, record in enumerate(records):
         call = record.get("Call", record.get("start", at // 2))
-        record |= {"txn_id": call, "datacenter": "east", "event": "x", "retries": [call]}
+        record |= {"txn_id": call, "server": f"n{call % 2}", "event": "x", "retries": [call]}
     assert told(tmp_path, records).startswith(word)
 
 
@@ -108,7 +111,8 @@ def test_an_error_names_the_field_as_the_file_does(tmp_path: Path) -> None:
         ({"Status": "fail", "Err": "no quorum"}, "Invalid", "Valid"),
         ({"Status": "fail", "Err": "timed out"}, "Valid", "Valid"),
         ({"status": "TIMEOUT"}, "Valid", "Valid"),
-        ({"Result": "timeout"}, "Valid", "Valid"),
+        ({"Result": "timeout"}, "Refused", "Refused"),
+        ({"Result": "no error", "Err": "-", "Status": 0}, "Valid", "Invalid"),
         ({"Err": {}}, "Valid", "Valid"),
         ({"Ok": False}, "Inconclusive", "Valid"),
         ({"Status": "so-so"}, "Refused", "Refused"),
@@ -134,7 +138,8 @@ def test_the_output_of_a_write_says_how_it_ended(
     [
         ({"Status": "Timed out"}, "valid"),
         ({"exception": "TimeoutError()"}, "valid"),
-        ({"result": "timeout"}, "valid"),
+        ({"result": "connection refused"}, "refused"),
+        ({"result": {"error": "timeout"}}, "refused"),
         ({"error": float("nan")}, "invalid"),
         ({"success": False}, "refused"),
         ({"state": "failed"}, "refused"),
@@ -341,6 +346,13 @@ def cas(old: int, new: int) -> Record:
         ([(put(1), {"Ok": True}), (put(2), {})], {"Value": 1}, {"Value": 9}),
         ([(put(1), {}), (put(0), {})], {"Found": True}, {"Found": True, "Value": 1}),
         ([(put(1), {}), ({"Op": "put"}, {})], {"Found": True}, {"Found": True, "Value": 1}),
+        ([(put(1), {})], {"Value": 1, "NotFound": False}, {"Value": 1, "NotFound": True}),
+        ([(put(n), {"Value": 1}) for n in (1, 2, 3)], {"Value": 3}, {"Value": 2}),
+        (
+            [(put("error"), {"Value": ""}), (put("a"), {"Value": "error"})],
+            {"Value": "a"},
+            {"Value": "error"},
+        ),
         ([(put(1), {}), (put(2), {})], {"Value": 2, "Version": 7}, {"Value": 1, "Version": 7}),
         (
             [(put(n), {"Found": False, "Success": n == 1}) for n in (1, 2)],
@@ -447,3 +459,64 @@ def test_an_export_does_not_settle_an_open_question(tmp_path: Path) -> None:
     path.write_text(json_lines(with_name(jepsen_entries(STALE), "time", "ts")))
     export_target(str(path), "edn", str(tmp_path / "out"), tmp_path)
     assert check(tmp_path / "out").word == "invalid"
+
+
+@pytest.mark.parametrize("result", [True, 1, {"header": {"revision": 1}}])
+@pytest.mark.parametrize(("calls", "word"), [(STALE, "Invalid"), (FRESH, "Valid")])
+def test_a_drivers_reply_beside_the_values_is_no_answer(
+    calls: list[Call], word: str, result: object, tmp_path: Path
+) -> None:
+    entries = jepsen_entries([Call(0, "read", "x", None, "ok", 1, 2), *calls])
+    entries = [entry | {"result": result} if entry["type"] == "ok" else entry for entry in entries]
+    assert told(tmp_path, entries, nil_reads="absent").startswith(word)
+
+
+def test_a_get_without_a_value_may_have_read_a_zero(tmp_path: Path) -> None:
+    assert "give its Output a field Found" in told(tmp_path, go_calls((put(0), {}), (GET, {})))
+    assert told(tmp_path, go_calls((put(1), {}), (GET, {}))).startswith("Invalid")
+
+
+@pytest.mark.parametrize(
+    ("read_at", "word"), [(5, "Inconclusive"), (9, "Valid"), (20, "Valid"), (21, "Invalid")]
+)
+def test_an_empty_text_is_an_answer_while_its_key_is_written(
+    read_at: int, word: str, tmp_path: Path
+) -> None:
+    records = [
+        {"Input": put("y"), "Output": {}, "Call": 10, "Return": 20},
+        {"Input": GET, "Output": {"Value": ""}, "Call": read_at, "Return": read_at + 1},
+    ]
+    assert told(tmp_path, records, model="kv").startswith(word)
+
+
+@dataclass(frozen=True)
+class BookRoom(hearsay.Call):
+    start: int
+    end: int
+
+
+@dataclass(frozen=True)
+class StorePair(hearsay.Call):
+    k: str
+    v: int
+
+
+def test_a_users_call_does_not_take_the_fields_of_its_record() -> None:
+    seen: list[hearsay.Call] = []
+
+    def calls_in(history: hearsay.History) -> Iterator[hearsay.Anomaly]:
+        seen.extend(op.call for op in history if isinstance(op.call, BookRoom | StorePair))
+        yield from ()
+
+    records = in_turn(
+        {"f": "book-room", "value": [10, 15], "Result": 7}, {"f": "store-pair", "k": "a", "v": 1}
+    )
+    assert check(records, checkers=[calls_in]).word == "valid"
+    assert seen == [BookRoom(10, 15), StorePair("a", 1)]
+    assert check(records, checkers=[calls_in]).history.ops[1].outcome == hearsay.Ok()
+
+
+def test_a_set_that_nobody_wrote_gets_its_hint(tmp_path: Path) -> None:
+    text = "{:process 0 :type :invoke :f :read} {:process 0 :type :ok :f :read :value #{2}}"
+    assert "add --initial unknown" in told(tmp_path, text)
+    assert "line 1, column 75: '#0}' is not allowed" in told(tmp_path, text.replace("#{2}", "#0"))
