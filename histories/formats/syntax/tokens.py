@@ -15,8 +15,8 @@ import msgspec
 from msgspec import Struct, field
 
 DEPTH_MAX: Final = 64
-DIGITS_MAX: Final = 4000
-"""Integers with more digits are refused."""
+DIGITS_MAX: Final = 4300
+"""Python and msgspec read no longer integer."""
 
 STRING_BODY: Final = r'[^"\\]*+(?:\\.[^"\\]*+)*+'
 """A pattern for the text between the quotes of a string."""
