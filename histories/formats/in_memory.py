@@ -115,6 +115,7 @@ def _record(item: object, number: int, calls: dict[int, Call]) -> dict[Any, Any]
     for name, value in item.items():
         plain = plain_name(name)
         try:
+            # As in Porcupine, "call" may also be the time at which the call began.
             if name == _CALL_FIELD and not isinstance(value, Real | datetime | str):
                 calls[number] = freeze_call(value)
             elif isinstance(value, BaseException):

@@ -86,6 +86,7 @@ def refuse_vague_answers(entries: Sequence[HistoryEntry], *, zero_is_unused: boo
     if not vague:
         return
 
+    # A swap may return the text "failed" that an earlier call has stored. But 0 is vague anyway.
     written = {to_edn(entry.value) for entry in entries if entry.type == "invoke"}
     for entry in vague:
         if not entry.value or to_edn(entry.value) not in written:

@@ -181,6 +181,7 @@ def _with_new_processes(history: History) -> History:
     ops: list[Op] = []
     for op in history.ops:
         client = op.session
+        # A call that begins as the last one ends may have come first, so it gets another process.
         if last_completed.get(client) == op.invoked:
             successors[client] = ProcessId(next(unused))
         if op.completed != FOREVER:

@@ -281,6 +281,7 @@ def _repair_order(entries: Sequence[HistoryEntry], times_ns: list[int], *, in_or
 
     adjusted = times_ns
     is_shuffled = False
+    # A process goes back in time if the lines are newest first, or if its clock was set back.
     if not _each_process_goes_forward(entries, times_ns):
         if by_process := _pair_by_times(entries, times_ns):
             positions = by_process
