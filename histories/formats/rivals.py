@@ -25,6 +25,8 @@ from hearsay.histories.formats.unknown_fields import UnknownFields, as_unknown_o
 from hearsay.histories.history import History
 from hearsay.histories.op import FOREVER, Op, ProcessId, replace_fields
 
+type _Rewrite = Callable[[], Sequence[HistoryEntry]]
+
 _ZERO_QUESTION: Final = (
     'whether a value of 0 or "" means that the key was absent; if keys begin with that value, add'
     " it as --initial, or use --model kv for texts"
@@ -56,7 +58,7 @@ def assemble_with_rivals(transcript: Transcript, codec: Codec) -> ParsedHistory:
 def _rivals(parsed: ParsedHistory, transcript: Transcript, codec: Codec) -> Iterator[Rival]:
     entries = transcript.entries
 
-    def read(rewrite: Callable[[], Sequence[HistoryEntry]]) -> ParsedHistory | None:
+    def read(rewrite: _Rewrite) -> ParsedHistory | None:
         try:
             rival = assemble(structs.replace(transcript, entries=rewrite()), codec)
         except CodecError, MalformedRecord:
@@ -66,8 +68,8 @@ def _rivals(parsed: ParsedHistory, transcript: Transcript, codec: Codec) -> Iter
     if parsed.unknown_fields:
         fields = UnknownFields(entries, parsed.unknown_fields)
         fields.refuse_possible_endings()
-        for question, doubts, rewrite in fields.possible_roles():
-            yield Rival(question, doubts, partial(read, rewrite))
+        for question, role_doubts, with_role in fields.possible_roles():
+            yield Rival(question, role_doubts, partial(read, with_role))
 
     if not has_invocations(entries) and not transcript.is_timeless:
         question = (
@@ -76,20 +78,74 @@ def _rivals(parsed: ParsedHistory, transcript: Transcript, codec: Codec) -> Iter
         )
         yield Rival(question, Doubts.VALID, partial(read, partial(_as_instants, entries)))
 
-    # Go writes every field of a struct, so a put may answer false because it never set the flag.
-    if transcript.is_porcupine and ANSWERED_FALSE.reason in dict(parsed.left_out):
+    if doubts := _doubts_about_swaps(transcript):
         question = (
-            "whether the updates that answered false certainly had no effect; give the Output of"
-            " each a field Status with ok, fail or unknown, in place of the flag"
+            "whether a compare-and-set without an answer swapped; let each answer true or false"
         )
-        yield Rival(question, Doubts.INVALID, partial(read, partial(_false_as_unknown, entries)))
+        yield Rival(question, doubts, partial(read, partial(_without_silent_swaps, entries)))
 
-    if transcript.is_porcupine and (question := _question_about_zero(entries)):
-        yield Rival(question, Doubts.INVALID, partial(read, partial(_without_zeros, entries)))
+    if transcript.is_porcupine:
+        for question, rewrite in _questions_about_go(parsed, entries):
+            yield Rival(question, Doubts.INVALID, partial(read, rewrite))
 
     if not transcript.in_order and not transcript.is_porcupine and _has_whole_float(entries):
         question = "whether 2.0 is the same value as 2; give all whole numbers the same type"
         yield Rival(question, Doubts.INVALID, partial(read, partial(_with_integers, entries)))
+
+
+def _questions_about_go(
+    parsed: ParsedHistory, entries: Sequence[HistoryEntry]
+) -> Iterator[tuple[str, _Rewrite]]:
+    """Yield what Go's zero values leave open, each with the entries in the other meaning."""
+    # Go writes every field of a struct, so a put may answer false because it never set the flag.
+    if ANSWERED_FALSE.reason in dict(parsed.left_out):
+        question = (
+            "whether the updates that answered false certainly had no effect; give the Output of"
+            " each a field Status with ok, fail or unknown, in place of the flag"
+        )
+        yield question, partial(_false_as_unknown, entries)
+
+    # If the clock starts with the first call, one that never returned has both times at 0.
+    if any(map(_returns_at_zero, entries)):
+        question = (
+            "whether a call whose Call and Return are both 0 has returned; if not, leave out its"
+            " Return, or else add 1 to all times"
+        )
+        yield question, partial(_open_at_zero, entries)
+
+    if question := _question_about_zero(entries):
+        yield question, partial(_without_zeros, entries)
+
+
+def _is_silent_cas(entry: HistoryEntry) -> bool:
+    return entry.type == "ok" and entry.is_return_value and entry.f == "cas" and entry.value is None
+
+
+def _doubts_about_swaps(transcript: Transcript) -> Doubts | None:
+    """Return which verdicts are in doubt because a compare-and-set has answered nothing.
+
+    That may mean false: Go's ``omitempty`` leaves it out, and Redis turns it into nil.
+    """
+    ends = [entry for entry in transcript.entries if entry.f == "cas" and entry.type != "invoke"]
+    if not any(map(_is_silent_cas, ends)):
+        return None
+    if any(end.type == "fail" or end.value is False for end in ends):
+        return None  # The file has another way to say that a call did not swap.
+    if transcript.is_porcupine or any(end.is_return_value and end.value for end in ends):
+        return Doubts.VALID | Doubts.INVALID
+    return Doubts.INVALID  # In a table, the column of results is simply blank for all updates.
+
+
+def _without_silent_swaps(entries: Sequence[HistoryEntry]) -> list[HistoryEntry]:
+    return [structs.replace(e, value=False) if _is_silent_cas(e) else e for e in entries]
+
+
+def _returns_at_zero(entry: HistoryEntry) -> bool:
+    return entry.time == 0 and entry.type == "ok"
+
+
+def _open_at_zero(entries: Sequence[HistoryEntry]) -> list[HistoryEntry]:
+    return [as_unknown_outcome(entry) if _returns_at_zero(entry) else entry for entry in entries]
 
 
 def _sees_zero(entry: HistoryEntry) -> bool:

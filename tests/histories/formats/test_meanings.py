@@ -520,3 +520,40 @@ def test_a_set_that_nobody_wrote_gets_its_hint(tmp_path: Path) -> None:
     text = "{:process 0 :type :invoke :f :read} {:process 0 :type :ok :f :read :value #{2}}"
     assert "add --initial unknown" in told(tmp_path, text)
     assert "line 1, column 75: '#0}' is not allowed" in told(tmp_path, text.replace("#{2}", "#0"))
+
+
+@pytest.mark.parametrize("read", [1, 2])
+def test_a_cas_without_a_flag_may_not_have_swapped(read: int, tmp_path: Path) -> None:
+    def verdict(output: Record, value: int) -> str:
+        calls = go_calls((put(1), {}), (cas(value, 2), output), (GET, {"Value": read}))
+        return told(tmp_path, calls)
+
+    # The cas expects 1 if the read shows that it swapped, and 7 if it shows that it did not.
+    expected = 1 if read == 2 else 7
+    assert "whether a compare-and-set without an answer swapped" in verdict({}, expected)
+    assert verdict({"Ok": read == 2}, expected).startswith("Valid")
+    assert verdict({"Ok": read != 2}, expected).startswith("Invalid")
+
+
+@pytest.mark.parametrize(
+    ("expected", "read", "word"), [(1, 2, "Valid"), (7, 1, "Inconclusive"), (1, 9, "Invalid")]
+)
+def test_a_cas_whose_result_is_null(expected: int, read: int, word: str, tmp_path: Path) -> None:
+    records = in_turn(
+        {"f": "write", "value": 1, "result": None},
+        {"f": "cas", "value": [expected, 2], "result": None},
+        {"f": "read", "result": read},
+    )
+    assert told(tmp_path, records).startswith(word)
+
+
+@pytest.mark.parametrize(("time", "word"), [(0, "Inconclusive"), (1, "Invalid")])
+def test_a_call_with_both_times_at_zero_may_never_have_returned(
+    time: int, word: str, tmp_path: Path
+) -> None:
+    records = [
+        {"ClientId": 0, "Input": put(1), "Output": {}, "Call": time, "Return": time},
+        {"ClientId": 1, "Input": put(2), "Output": {}, "Call": 3, "Return": 4},
+        {"ClientId": 1, "Input": GET, "Output": {"Value": 1}, "Call": 5, "Return": 6},
+    ]
+    assert told(tmp_path, records).startswith(word)
