@@ -71,6 +71,7 @@ def _rivals(parsed: ParsedHistory, transcript: Transcript, codec: Codec) -> Iter
         for question, role_doubts, with_role in fields.possible_roles():
             yield Rival(question, role_doubts, partial(read, with_role))
 
+    # With only answers, a stale read looks valid, since it may have begun before the write ended.
     if not has_invocations(entries) and not transcript.is_timeless:
         question = (
             "when the calls began, but the file has only their ends; add an entry with the type"

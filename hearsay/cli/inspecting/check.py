@@ -187,6 +187,7 @@ def check_several(
         except Exception as error:  # noqa: BLE001  It gets its exit code; the others are checked.
             line, code = explain_failure(error)
             problem = line.removeprefix(f"{name}: ")
+            # A wrong option fails for each of a hundred files, so its message is printed only once.
             is_repeated = problem in errors and isinstance(error, BadOption)
             message = "the same error" if is_repeated else problem
             print_error(f"hearsay: {name}: {message}")

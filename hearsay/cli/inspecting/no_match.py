@@ -40,6 +40,7 @@ def print_no_match(
 
     message = f"There are no {noun}s."
     if total := count(unfiltered):
+        # Of "--key k9 --process 1", blame only the key if no operation has it at all.
         unmatched = [field for field in given if not matches_alone(field)]
         flags = [_format_flag(options[field], given[field]) for field in unmatched or given]
         joined = ", nor ".join(flags) if unmatched else f"{' and '.join(flags)} together"

@@ -114,6 +114,7 @@ class RegisterCodec(ObjectCodec):
         answered = [write for write in writes if write.answer is not None]
         if not answered:
             return self.interpretations
+        # If "write 2" answers 1 after "write 1", it is probably a swap, and 1 is no receipt.
         if writes_return_old_values(writes):
             entry = answered[0].completion
             assert entry is not None

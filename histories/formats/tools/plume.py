@@ -71,6 +71,7 @@ def completion_entries(transactions: Sequence[Transaction]) -> list[HistoryEntry
 
     A read of 0 becomes a read of nil if nobody wrote that 0: it is the initial value.
     """
+    # These files have no nil. But once a step writes 0 to a key, a read of 0 may have seen that.
     steps = (step for txn in transactions for step in txn.steps)
     zeroed = {repr(key) for f, key, value in steps if f == "w" and value == 0}
 
