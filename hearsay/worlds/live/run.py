@@ -191,13 +191,15 @@ def _open_journal(
 ) -> Iterator[JournalWriter]:
     """Open the run's journal; before it is closed, add what is known only at the end."""
     system = live_system.guarded.system
+    # A smart client may write at n2, time out, and try the isolated n0, which the journal then
+    # names. And as in Maelstrom, no partition cuts a node off from services such as lin-kv.
+    has_way_around_cuts = system.clients.smart or isinstance(system.messages, MaelstromNetwork)
     header = journal_header(
         plan.options,
         plan.schedule,
         is_live=True,
         has_smart_clients=system.clients.smart,
-        # As in Maelstrom, no partition cuts a node off from services such as lin-kv.
-        must_separate=not isinstance(system.messages, MaelstromNetwork),
+        must_separate=not has_way_around_cuts,
         file_checks=("raft", "inspector") if system.inspector else ("raft",),
     )
     with (

@@ -12,7 +12,7 @@ import pytest
 import hearsay
 from hearsay import Add, Call, Clients, Files, Indeterminate, Node, Ok, Outcome
 from hearsay.checker.verdicts.verdict import Inconclusive
-from hearsay.histories.cluster.event import Completed
+from hearsay.histories.cluster.event import Completed, JournalHeader
 from tests.system_under_test.sets_on_disk import Client, SetsOnDisk
 
 pytestmark = [pytest.mark.live, pytest.mark.deep]
@@ -191,3 +191,12 @@ def test_a_partition_cuts_a_node_off_from_clients_that_run_the_quorum(tmp_path: 
     served = (event for event in done.events if type(event) is Completed)
     names = {event.node for event in served if isinstance(event.outcome, Ok)}
     assert (fault.nodes, names) == (("n0",), {"n0", ""})
+
+
+@pytest.mark.parametrize(("system", "expected"), [(SetsOnDisk, True), (Quorum, False)])
+def test_only_a_smart_client_may_take_a_value_around_a_cut(
+    tmp_path: Path, system: type[SetsOnDisk], expected: bool
+) -> None:
+    header = run(system, tmp_path, "kill", nodes=3).events[0]
+    assert isinstance(header, JournalHeader)
+    assert (header.must_separate is True) == expected
