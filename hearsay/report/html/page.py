@@ -13,35 +13,27 @@ from jinja2 import Environment
 from hearsay.base.errors import ReportError
 from hearsay.base.printable import printable
 from hearsay.checker.metrics.stats import UNAVAILABLE_AFTER, TimeSpan, stats
-from hearsay.checker.verdicts.anomalies import caption_of, headline_of, name_of_kind
-from hearsay.checker.verdicts.failure import diagnosis_of, failure_of, rule_of
-from hearsay.checker.verdicts.verdict import Anomaly, AnomalySpan, Invalid, Valid, Verdict
+from hearsay.checker.verdicts.failure import failure_of
+from hearsay.checker.verdicts.verdict import Invalid, Valid, Verdict
 from hearsay.histories.history import FaultWindow
 from hearsay.histories.text.formatting import format_count, format_seconds
 from hearsay.histories.text.notation import event_number
-from hearsay.report.data import ReportData, number_faults, span_of
-from hearsay.report.html.cycles import draw_cycle
+from hearsay.report.data import ReportData, number_faults
+from hearsay.report.html.anomalies import FILTERS, anomaly_views, cause_position, evidence_of
 from hearsay.report.html.measurements import FaultEffect, effect_of, summary_rows
-from hearsay.report.html.op_diagram import Drawing, layout_ops
 from hearsay.report.html.payload import (
-    cause_position,
-    evidence_of,
     payload_of,
     run_span_ns,
     sample_of,
-    to_script_json,
 )
+from hearsay.report.html.script_json import to_script_json
 from hearsay.report.html.templating import jinja_environment, read_static
-from hearsay.report.log_diff import log_diff_rows
 from hearsay.report.text import describe_scope
-from hearsay.report.wording import as_sentence, relevant_elements
+from hearsay.report.wording import as_sentence
 from hearsay.store.verdict_file import describe_verdict, verdict_name
 
 SCRIPT: Final = "report.js"
 STYLES: Final = ("uPlot.min.css", "report.css")
-
-ANOMALIES_MAX: Final = 50
-"""The number of anomalies shown with their evidence; a broken node can cause thousands."""
 
 DETAIL_LINES_MAX: Final = 60
 
@@ -71,26 +63,6 @@ def render(report: ReportData) -> str:
             f"the report of {printable(report.run_name)} could not be made: "
             f"{type(error).__name__}: {printable(str(error))}"
         ) from error
-
-
-@dataclass(frozen=True, slots=True, kw_only=True)
-class AnomalyView:
-    """An anomaly as the page shows it.
-
-    Attributes:
-        number: Its position on the page, counted from 0.
-        is_first: True if it is the first of its kind.
-        span: The time at which it happened, or ``None`` if that is unknown.
-        drawing: A timeline of its operations; ``None`` if it is a cycle or has no operations.
-        cycle: Its dependency cycle as an ``<svg>`` element, if it is one.
-    """
-
-    number: int
-    anomaly: Anomaly
-    is_first: bool
-    span: AnomalySpan | None
-    drawing: Drawing | None
-    cycle: str | None
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -186,37 +158,6 @@ def verdict_note(verdict: Verdict) -> str:
             return describe_verdict(verdict)
 
 
-def anomaly_views(report: ReportData) -> tuple[AnomalyView, ...]:
-    """Return the anomalies to show: first those that the summary names, and then the rest.
-
-    The summary (``Failure``) leads with the main anomalies, and has one of each other kind.
-    """
-    if not isinstance(report.verdict, Invalid):
-        return ()
-    failure = failure_of(report.verdict)
-    firsts = (*failure.leading, *failure.others)
-    ordered = (*firsts, *(anomaly for anomaly in report.verdict.anomalies if anomaly not in firsts))
-    return tuple(
-        AnomalyView(
-            number=number,
-            anomaly=anomaly,
-            is_first=number < len(firsts),
-            span=span_of(anomaly, report.history),
-            drawing=None if anomaly.cycle else _drawing(anomaly, report),
-            cycle=draw_cycle(anomaly, report.history),
-        )
-        for number, anomaly in enumerate(ordered[:ANOMALIES_MAX])
-    )
-
-
-def _drawing(anomaly: Anomaly, report: ReportData) -> Drawing | None:
-    history = report.history
-    elements = relevant_elements(anomaly, report.history)
-    return layout_ops(
-        history, anomaly.evidence, anomaly.culprit, is_timed=report.is_timed, elements=elements
-    )
-
-
 def _faults_during(window: TimeSpan, faults: tuple[FaultView, ...]) -> tuple[FaultView, ...]:
     return tuple(
         view
@@ -237,10 +178,5 @@ def _environment() -> Environment:
         verdict_note=verdict_note,
         scope=describe_scope,
         sentence=as_sentence,
-        caption=caption_of,
-        headline=headline_of,
-        kind_name=name_of_kind,
-        rule=rule_of,
-        diagnosis=diagnosis_of,
-        log_rows=log_diff_rows,
+        **FILTERS,
     )

@@ -6,14 +6,13 @@ encoded as one short string.  A text in such a column is an index into a ``Strin
 
 from __future__ import annotations
 
-import json
 from collections import Counter
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from heapq import heappop, heappush
 from itertools import chain
 from operator import itemgetter
-from typing import Final, TypeAlias
+from typing import Final
 
 import numpy as np
 
@@ -23,9 +22,7 @@ from hearsay.base.units import MS
 from hearsay.checker.inconclusive.vacuity import peak_concurrency
 from hearsay.checker.metrics.stats import TimeSpan
 from hearsay.checker.raft.timeline import FOLLOWER, ClusterTimeline, Point
-from hearsay.checker.verdicts.anomalies import name_of_kind
-from hearsay.checker.verdicts.failure import failure_of
-from hearsay.checker.verdicts.verdict import Anomaly, AnomalySpan, Invalid, Verdict
+from hearsay.checker.verdicts.verdict import Anomaly
 from hearsay.histories.calls.call import Call, function_of
 from hearsay.histories.cluster.fault_effects import Effect, effects_of
 from hearsay.histories.columns.columns import Columns, outcome_code
@@ -38,25 +35,27 @@ from hearsay.nemesis.faults.partition_shapes import describe_partition
 from hearsay.nemesis.kinds.kinds import FAULT_KINDS
 from hearsay.report.data import (
     ReportData,
-    failing_keys,
     keys_in,
     number_faults,
-    span_of,
 )
-from hearsay.report.html.cycles import names_in_cycle
+from hearsay.report.html.anomalies import (
+    anomalies_payload,
+    cause_position,
+    elements_by_op,
+    evidence_of,
+    lead_ins_ns,
+)
 from hearsay.report.html.measurements import OK, Series, series_by_function, series_of
+from hearsay.report.html.script_json import UNKNOWN, Json
 from hearsay.report.html.varint import pack
 from hearsay.report.logs.node_logs import Excerpt
 from hearsay.report.wording import (
     describe_answer,
     describe_call,
-    relevant_elements,
     shorten,
     value_formatter,
 )
 from hearsay.shrinking.bisection import Bisection
-
-Json: TypeAlias = "bool | int | float | str | Sequence[Json] | Mapping[str, Json] | None"
 
 # The limits on what is drawn are guesses.
 TIMELINE_OPS_MAX: Final = 100_000
@@ -72,34 +71,10 @@ MESSAGE_KINDS_MAX: Final = 18
 """This many types of messages are shown by name; the rarer ones are shown as "others"."""
 MESSAGE_TEXT_MAX: Final = 300
 
-UNKNOWN: Final = -1
-"""Marks a missing number in the report's JSON data, such as the latency of an unanswered call."""
-
 LOG_LINE_MAX: Final = 500
 """The report cuts a line of a log to this many characters."""
 
 ROLES: Final = (FOLLOWER, "pre_candidate", "candidate", "leader")
-
-
-def to_script_json(value: Json) -> str:
-    """Return JSON that is safe inside a ``<script>`` element, whatever strings it holds.
-
-    It is plain ASCII, so that lone surrogates (which msgspec and UTF-8 refuse) survive as escapes.
-    It has no ``<``, ``>`` or ``&``, so that no string can close the element or open another one.
-    """
-    text = json.dumps(value, ensure_ascii=True, allow_nan=False, separators=(",", ":"))
-    return text.replace("<", "\\u003c").replace(">", "\\u003e").replace("&", "\\u0026")
-
-
-def evidence_of(verdict: Verdict) -> frozenset[int]:
-    """Return the indices of all operations that are evidence of an anomaly."""
-    if not isinstance(verdict, Invalid):
-        return frozenset()
-    return frozenset(index for anomaly in verdict.anomalies for index in anomaly.evidence)
-
-
-_LEAD_IN_NS: Final = 100 * MS
-"""A report begins at least this long before a node broke an invariant."""
 
 
 def run_span_ns(data: ReportData) -> tuple[int, int]:
@@ -113,11 +88,7 @@ def run_span_ns(data: ReportData) -> tuple[int, int]:
     """
     history = data.history
     starts = [op.invoked for op in history.ops[:1]] + [fault.began for fault in history.faults]
-    first = min(starts, default=0)
-    if isinstance(data.verdict, Invalid):
-        for anomaly in data.verdict.anomalies:
-            if anomaly.at is not None and not anomaly.evidence:  # A node broke an invariant.
-                first = min(first, max(0, anomaly.at - _LEAD_IN_NS))
+    first = min([min(starts, default=0), *lead_ins_ns(data.verdict)])
 
     last = _last_journal_time_ns(data) or _last_traced_time_ns(data.cluster)
     return first, max(last, first + (MS if data.is_timed else 1))
@@ -492,36 +463,6 @@ def messages_payload(messages: Messages, names: StringTable) -> dict[str, Json]:
     }
 
 
-def cause_position(verdict: Verdict) -> int:
-    """Return the position on the page of the anomaly that the diagnosis is about."""
-    if not isinstance(verdict, Invalid):
-        return 0
-    failure = failure_of(verdict)
-    return failure.leading.index(failure.cause)
-
-
-def anomalies_payload(anomalies: Sequence[Anomaly], history: History, end_ns: int) -> list[Json]:
-    """Return the anomalies as JSON objects; the times are -1 if they are unknown."""
-    listed: list[Json] = []
-    for anomaly in anomalies:
-        span = span_of(anomaly, history) or AnomalySpan(UNKNOWN, UNKNOWN, UNKNOWN)
-        listed.append(
-            {
-                "kind": shorten(name_of_kind(anomaly.kind)),
-                "at": min(span.at_ns, end_ns),
-                "from": min(span.began_ns, end_ns),
-                "to": min(span.ended_ns, end_ns),
-                "evidence": list(anomaly.evidence),
-                "culprit": anomaly.culprit,
-                "order": list(anomaly.order),
-                "nodes": [shorten(node) for node in anomaly.nodes],
-                "names": {str(op): name for op, name in names_in_cycle(anomaly).items()},
-                "keys": [shorten(key) for key in failing_keys(anomaly, history)],
-            }
-        )
-    return listed
-
-
 def series_payload(columns: Columns, began_ns: int, ended_ns: int) -> dict[str, Json]:
     def to_json(name: str, series: Series) -> Json:
         return {"name": name, "rates": series.rates, "quantiles": series.quantiles_ns}
@@ -551,10 +492,7 @@ def payload_of(
     """
     began_ns, end_ns = run_span_ns(data)
     evidence = evidence_of(data.verdict)
-    elements: dict[int, Sequence[str]] = {}
-    for anomaly in reversed(anomalies):  # If two cite the same operation, the first one wins.
-        if relevant := relevant_elements(anomaly, data.history):
-            elements |= dict.fromkeys(anomaly.evidence, relevant)
+    elements = elements_by_op(anomalies, data.history)
 
     names = StringTable()  # The next four statements fill it.
     cluster = cluster_payload(data.cluster, data.history.faults, names, end_ns)

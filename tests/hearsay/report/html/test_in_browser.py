@@ -18,7 +18,8 @@ from hearsay.histories.history import History
 from hearsay.histories.op import replace_fields
 from hearsay.histories.text.notation_parser import parse_history
 from hearsay.report.data import ReportData
-from hearsay.report.html.page import anomaly_views, render
+from hearsay.report.html.anomalies import anomaly_views
+from hearsay.report.html.page import render
 from hearsay.report.logs.node_logs import Excerpt, NodeLine
 from hearsay.shrinking.bisection import Bisection, BranchPoint
 from tests.checker.verdicts.verdicts import valid

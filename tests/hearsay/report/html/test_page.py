@@ -25,7 +25,8 @@ from hearsay.histories.history import History
 from hearsay.histories.op import FOREVER
 from hearsay.histories.text.notation_parser import parse_history
 from hearsay.report.data import ReportData
-from hearsay.report.html.page import ANOMALIES_MAX, anomaly_views, headline, render
+from hearsay.report.html.anomalies import ANOMALIES_MAX, anomaly_views
+from hearsay.report.html.page import headline, render
 from hearsay.report.html.payload import run_span_ns
 from tests.checker.verdicts.verdicts import valid
 from tests.hearsay.report.html.hostile import hostile_report

@@ -21,19 +21,18 @@ from hearsay.histories.op import FOREVER, Op
 from hearsay.histories.text.notation_parser import parse_history
 from hearsay.report.data import keys_in
 from hearsay.report.html import payload
+from hearsay.report.html.anomalies import evidence_of
 from hearsay.report.html.payload import (
     ROWS_MAX,
-    UNKNOWN,
     StringTable,
     clients_of,
     cluster_payload,
-    evidence_of,
     faults_payload,
     ops_payload,
     run_span_ns,
     sample_of,
-    to_script_json,
 )
+from hearsay.report.html.script_json import UNKNOWN, to_script_json
 from hearsay.report.html.varint import pack
 from tests.fake_system import cuts_in
 from tests.hearsay.report.html.hostile import NASTY
