@@ -46,6 +46,7 @@ class Bar:
     is true if the outcome is unknown; the bar then reaches the right edge.
     """
 
+    index: int
     x: float
     y: float
     width: float
@@ -217,6 +218,7 @@ def _bar(
     call = describe_call(op.call)
     css = "open" if is_open else ""
     return Bar(
+        index=op.index,
         x=x,
         y=TOP_PX + ROW_PX * row,
         width=end - x,

@@ -19,12 +19,18 @@ from hearsay.histories.history import FaultWindow
 from hearsay.histories.text.formatting import format_count, format_seconds
 from hearsay.histories.text.notation import event_number
 from hearsay.report.data import ReportData, number_faults
-from hearsay.report.html.anomalies import FILTERS, anomaly_views, cause_position, evidence_of
+from hearsay.report.html.anomalies import (
+    FILTERS,
+    anomaly_views,
+    cause_position,
+    elements_by_op,
+    evidence_of,
+)
 from hearsay.report.html.measurements import FaultEffect, effect_of, summary_rows
+from hearsay.report.html.operations import operations_payload
 from hearsay.report.html.payload import (
     payload_of,
     run_span_ns,
-    sample_of,
 )
 from hearsay.report.html.script_json import to_script_json
 from hearsay.report.html.templating import jinja_environment, read_static
@@ -52,8 +58,7 @@ def render(report: ReportData) -> str:
     Raises:
         ReportError: Anything went wrong.  The verdict stands, so callers should just warn.
 
-    Cost: O(n log n) in operations.  The page grows by about 40 bytes for each operation, up to
-    ``payload.TIMELINE_OPS_MAX`` of them.
+    Cost: O(n log n) in operations.  The page grows by about 40 bytes for each operation.
     """
     try:
         return _render(report)
@@ -89,7 +94,12 @@ def _render(report: ReportData) -> str:
     script = _static(SCRIPT)
     anomalies = anomaly_views(report)
     shown = [view.anomaly for view in anomalies]
-    sample = sample_of(report.history, columns, evidence_of(report.verdict))
+    operations = operations_payload(
+        report.history.ops,
+        evidence=evidence_of(report.verdict),
+        routes=report.routes,
+        elements=elements_by_op(shown, report.history),
+    )
     return (
         _environment()
         .get_template("report.html")
@@ -122,9 +132,10 @@ def _render(report: ReportData) -> str:
             script_hash=_script_hash(),
             licence=_static("LICENSE"),
             styles="\n".join(_static(name) for name in STYLES),
-            sample_note=sample.note,
+            cut_texts=operations.cut_texts,
+            whole_texts=to_script_json(operations.whole_texts),
             payload=to_script_json(
-                payload_of(report, shown, columns, sample, statistics.unavailable)
+                payload_of(report, shown, columns, operations.columns, statistics.unavailable)
             ),
         )
     )

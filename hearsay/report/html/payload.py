@@ -1,78 +1,50 @@
-"""Collect the data that the HTML report's scripts draw, as one JSON value of bounded size.
-
-Long tables are stored by columns.  A *packed* column is a list of integers that ``varint.pack`` has
-encoded as one short string.  A text in such a column is an index into a ``StringTable``.
-"""
+"""Collect the data that the HTML report's script draws, as one JSON value."""
 
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
-from dataclasses import dataclass
-from heapq import heappop, heappush
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from itertools import chain
 from operator import itemgetter
 from typing import Final
 
-import numpy as np
-
 from hearsay.analysis.diagnosis.messages import CLIENTS, MESSAGE_KINDS, Messages
-from hearsay.base.printable import printable
 from hearsay.base.units import MS
-from hearsay.checker.inconclusive.vacuity import peak_concurrency
 from hearsay.checker.metrics.stats import TimeSpan
 from hearsay.checker.raft.timeline import FOLLOWER, ClusterTimeline, Point
 from hearsay.checker.verdicts.verdict import Anomaly
-from hearsay.histories.calls.call import Call, function_of
 from hearsay.histories.cluster.fault_effects import Effect, effects_of
-from hearsay.histories.columns.columns import Columns, outcome_code
-from hearsay.histories.history import FaultWindow, History
-from hearsay.histories.op import FOREVER, Op
+from hearsay.histories.columns.columns import Columns
+from hearsay.histories.history import FaultWindow
+from hearsay.histories.op import FOREVER
 from hearsay.histories.text.formatting import natural_key
-from hearsay.histories.text.notation import describe_extra, describe_value
 from hearsay.nemesis.conditions import Link
 from hearsay.nemesis.faults.partition_shapes import describe_partition
 from hearsay.nemesis.kinds.kinds import FAULT_KINDS
 from hearsay.report.data import (
     ReportData,
-    keys_in,
     number_faults,
 )
 from hearsay.report.html.anomalies import (
     anomalies_payload,
     cause_position,
-    elements_by_op,
-    evidence_of,
     lead_ins_ns,
 )
-from hearsay.report.html.measurements import OK, Series, series_by_function, series_of
-from hearsay.report.html.script_json import UNKNOWN, Json
-from hearsay.report.html.varint import pack
+from hearsay.report.html.measurements import Series, series_by_function, series_of
+from hearsay.report.html.script_json import UNKNOWN, Json, StringTable, packed
 from hearsay.report.logs.node_logs import Excerpt
 from hearsay.report.wording import (
-    describe_answer,
-    describe_call,
     shorten,
-    value_formatter,
 )
 from hearsay.shrinking.bisection import Bisection
 
 # The limits on what is drawn are guesses.
-TIMELINE_OPS_MAX: Final = 100_000
-"""The most operations that the timeline draws; rates and quantiles always use all of them."""
-
-ROWS_MAX: Final = 40
-"""Above this many processes, the timeline lets a new process reuse any finished process's row.
-
-In smaller histories, a row is reused only after a call that got no answer.
-"""
-
 MESSAGE_KINDS_MAX: Final = 18
 """This many types of messages are shown by name; the rarer ones are shown as "others"."""
-MESSAGE_TEXT_MAX: Final = 300
+MESSAGE_TEXT_MAX: Final = 2_000
 
-LOG_LINE_MAX: Final = 500
-"""The report cuts a line of a log to this many characters."""
+LOG_LINE_MAX: Final = 20_000
+"""The report holds this many characters of a line of a log; ``hearsay log`` has the rest."""
 
 ROLES: Final = (FOLLOWER, "pre_candidate", "candidate", "leader")
 
@@ -109,178 +81,6 @@ def _last_traced_time_ns(cluster: ClusterTimeline) -> int:
         (boot.at for boot in cluster.boots),
     )
     return max(times_ns, default=0)
-
-
-@dataclass(frozen=True, slots=True)
-class Sample:
-    """The operations to draw; ``note`` explains the sampling, or is ``None`` if all are drawn."""
-
-    ops: tuple[Op, ...]
-    note: str | None
-
-
-def sample_of(history: History, columns: Columns, evidence: frozenset[int]) -> Sample:
-    """Return the operations to draw: all of them, or at most about ``TIMELINE_OPS_MAX``.
-
-    Operations whose index is in ``evidence`` are always kept. So are failed and indeterminate ones,
-    if they number at most half of the limit. The rest is thinned out to every n-th operation, so
-    the result is deterministic.
-    """
-    count = len(history.ops)
-    if count <= TIMELINE_OPS_MAX:
-        return Sample(tuple(history.ops), None)
-
-    chosen = np.isin(columns.index, np.fromiter(evidence, np.int64, len(evidence)))
-    not_ok = columns.outcome != OK
-    keeps_not_ok = int(not_ok.sum()) <= TIMELINE_OPS_MAX // 2
-    if keeps_not_ok:
-        chosen |= not_ok
-    rest = np.flatnonzero(~chosen)
-    # Divide the rest by the room that is left, and round up.
-    stride = -(-len(rest) // max(1, TIMELINE_OPS_MAX - int(chosen.sum())))
-    chosen[rest[::stride]] = True
-    kept = np.flatnonzero(chosen).tolist()
-
-    exceptions = ["the evidence"] if evidence else []
-    if keeps_not_ok:
-        exceptions.append("every operation that was not acknowledged")
-    note = (
-        f"Shows {len(kept):,} of {count:,} operations: "
-        + "".join(f"{exception}, " for exception in exceptions)
-        + f"and one in {stride:,} of the rest. Rates, quantiles and counts use all operations."
-    )
-    return Sample(tuple(history.ops[position] for position in kept), note)
-
-
-def clients_of(ops: Sequence[Op]) -> list[int]:
-    """Infer which client made each operation, so that the timeline can give each client one row.
-
-    After a call without an answer, a client goes on as a new process. By convention, with 5
-    clients, client 2 is process 2, then 7, then 12. A process that breaks this convention is
-    assigned to the client that has been free longest, or else to a new client.
-
-    A client is free once its process has made a call that got no answer. To save rows in a history
-    of more than ``ROWS_MAX`` processes, a client is also free once its process has finished.
-    """
-    begins = {op.process: op.invoked for op in reversed(ops)}
-    ends = {op.process: op.invoked if op.completed == FOREVER else op.completed for op in ops}
-    retired = {op.process for op in ops if op.completed == FOREVER}
-    # Subtract 1, so that a process that begins just as another ends does not overlap with it.
-    concurrency = peak_concurrency(begins.values(), (end - 1 for end in ends.values()))
-
-    # A client goes by the number of its first process.
-    client_of: dict[int, int] = {}
-    idle = _IdleClients()
-    for process, begins_at in sorted(begins.items(), key=lambda item: item[1]):
-        client = client_of.get(process - concurrency, process)  # This follows the convention.
-        if process >= concurrency and not idle.has(client, begins_at):
-            longest_idle = idle.pop_longest(begins_at)
-            client = process if longest_idle is None else longest_idle
-        client_of[process] = client
-
-        becomes_free = process in retired or len(begins) > ROWS_MAX
-        idle.set_idle_from(client, ends[process] if becomes_free else FOREVER)
-    return [client_of[op.process] for op in ops]
-
-
-class _IdleClients:
-    def __init__(self) -> None:
-        self._idle_from: dict[int, int] = {}
-        self._heap: list[tuple[int, int]] = []
-        """Pairs of a time and a client.  One is outdated if its client has been used again."""
-
-    def set_idle_from(self, client: int, at: int) -> None:
-        self._idle_from[client] = at
-        heappush(self._heap, (at, client))
-
-    def has(self, client: int, at: int) -> bool:
-        return self._idle_from.get(client, FOREVER) <= at
-
-    def pop_longest(self, at: int) -> int | None:
-        while self._heap and self._heap[0][0] <= at:
-            since, client = heappop(self._heap)
-            if self._idle_from[client] == since:
-                return client
-        return None
-
-
-class StringTable:
-    """A list of distinct texts; columns refer to a text by its index, so each is stored once."""
-
-    def __init__(self, known: Sequence[str] = ()) -> None:
-        self._indexes = {text: number for number, text in enumerate(known)}
-
-    def intern(self, text: str) -> int:
-        return self._indexes.setdefault(text, len(self._indexes))
-
-    def as_list(self) -> list[str]:
-        return list(self._indexes)
-
-
-def _packed(values: Iterable[int]) -> str:
-    return pack(np.fromiter(values, np.int64))
-
-
-def ops_payload(
-    sample: Sample,
-    evidence: frozenset[int],
-    routes: Mapping[int, str],
-    elements: Mapping[int, Sequence[str]],
-) -> dict[str, Json]:
-    """Return one packed column for each property of the operations.
-
-    ``elements`` has, by op index, the elements around which a long answer is shown. Some columns
-    hold indices into lists that the result also contains:
-
-    - ``call``, ``answer`` and ``trail`` (the nodes that were asked) index ``texts``.
-    - ``lane`` (the timeline row) indexes ``clients``, and ``f`` (the function) indexes ``fs``.
-    - ``keyset`` indexes ``keysets``, and each of those is a list of indices into ``keys``.
-    """
-    ops = sample.ops
-    op_clients = clients_of(ops)
-    lanes = {client: lane for lane, client in enumerate(sorted(set(op_clients)))}
-    texts, keys, fs = StringTable(), StringTable(), StringTable()
-    keysets: dict[tuple[int, ...], int] = {}
-
-    def keyset(call: Call) -> int:
-        numbers = tuple(keys.intern(shorten(key)) for key in keys_in(call))
-        return keysets.setdefault(numbers, len(keysets))
-
-    def answer(op: Op) -> int:
-        describe = (
-            value_formatter(op, elements[op.index]) if op.index in elements else describe_value
-        )
-        extra = printable(describe_extra(op))
-        return texts.intern(describe_answer(op.call, op.outcome, describe) + extra)
-
-    def route_index(op: Op) -> int:
-        route = routes.get(op.index)
-        return UNKNOWN if route is None else texts.intern(shorten(route))
-
-    # The generators fill the tables as they are packed, so the tables are read only afterwards.
-    columns: dict[str, Iterable[int]] = {
-        "index": (op.index for op in ops),
-        "process": (int(op.process) for op in ops),
-        "lane": (lanes[client] for client in op_clients),
-        "invoked": (op.invoked for op in ops),
-        "took": (UNKNOWN if op.completed == FOREVER else op.completed - op.invoked for op in ops),
-        "outcome": (outcome_code(op.outcome) for op in ops),
-        "f": (fs.intern(function_of(op.call)) for op in ops),
-        "keyset": (keyset(op.call) for op in ops),
-        "call": (texts.intern(describe_call(op.call)) for op in ops),
-        "answer": (answer(op) for op in ops),
-        "trail": (route_index(op) for op in ops),
-    }
-    return {
-        "count": len(ops),
-        **{name: _packed(values) for name, values in columns.items()},
-        "clients": list(lanes),
-        "fs": fs.as_list(),
-        "keys": keys.as_list(),
-        "keysets": [list(numbers) for numbers in keysets],
-        "texts": texts.as_list(),
-        "evidence": sorted(evidence),
-    }
 
 
 _COLOURS: Final = {
@@ -350,8 +150,8 @@ def cluster_payload(
 
     def track[T](points: Sequence[Point[T]], number: Callable[[T], int]) -> dict[str, Json]:
         return {
-            "at": _packed(min(max(point.at, 0), end_ns) for point in points),
-            "value": _packed(number(point.value) for point in points),
+            "at": packed(min(max(point.at, 0), end_ns) for point in points),
+            "value": packed(number(point.value) for point in points),
         }
 
     log_index, log_term = itemgetter(0), itemgetter(1)  # The parts of a log's last position.
@@ -423,8 +223,8 @@ def _outages(
 def logs_payload(logs: Excerpt, names: StringTable) -> dict[str, Json]:
     """Return the lines of the nodes' logs as columns; ``node`` holds indices into ``names``."""
     return {
-        "at": _packed(line.at for line in logs.lines),
-        "node": _packed(names.intern(shorten(line.node)) for line in logs.lines),
+        "at": packed(line.at for line in logs.lines),
+        "node": packed(names.intern(shorten(line.node)) for line in logs.lines),
         "texts": [shorten(line.text, LOG_LINE_MAX) for line in logs.lines],
     }
 
@@ -456,7 +256,7 @@ def messages_payload(messages: Messages, names: StringTable) -> dict[str, Json]:
         "text": (texts.intern(shorten(arrow.text, MESSAGE_TEXT_MAX)) for arrow in arrows),
     }
     return {
-        **{name: _packed(values) for name, values in columns.items()},
+        **{name: packed(values) for name, values in columns.items()},
         "kinds": kinds.as_list(),
         "raft": is_raft,
         "texts": texts.as_list(),
@@ -482,17 +282,15 @@ def payload_of(
     data: ReportData,
     anomalies: Sequence[Anomaly],
     columns: Columns,
-    sample: Sample,
+    ops: Json,
     unavailable: Sequence[TimeSpan],
 ) -> dict[str, Json]:
     """Return all data for the report's JavaScript; times are nanoseconds since the run's start.
 
-    ``anomalies`` are those that the page shows, in the page's order; ``sample`` has the operations
-    that are drawn.
+    ``anomalies`` are those that the page shows, in the page's order; ``ops`` has the columns
+    of the operations.
     """
     began_ns, end_ns = run_span_ns(data)
-    evidence = evidence_of(data.verdict)
-    elements = elements_by_op(anomalies, data.history)
 
     names = StringTable()  # The next four statements fill it.
     cluster = cluster_payload(data.cluster, data.history.faults, names, end_ns)
@@ -503,7 +301,7 @@ def payload_of(
         "timed": data.is_timed,
         "begin": began_ns,
         "end": end_ns,
-        "ops": ops_payload(sample, evidence, data.routes, elements),
+        "ops": ops,
         "faults": faults_payload(data.history.faults, end_ns),
         "series": series_payload(columns, began_ns, end_ns),
         "continuations": _continuations(data.bisection) if data.bisection else None,

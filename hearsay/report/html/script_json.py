@@ -1,10 +1,18 @@
-"""The JSON in which a report hands its data to its script."""
+"""The JSON in which a report hands its data to its script.
+
+Long tables are stored by columns.  A *packed* column is a list of integers that ``varint.pack`` has
+encoded as one short string.  A text in such a column is an index into a ``StringTable``.
+"""
 
 from __future__ import annotations
 
 import json
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from typing import Final, TypeAlias
+
+import numpy as np
+
+from hearsay.report.html.varint import pack
 
 Json: TypeAlias = "bool | int | float | str | Sequence[Json] | Mapping[str, Json] | None"
 
@@ -20,3 +28,20 @@ def to_script_json(value: Json) -> str:
     """
     text = json.dumps(value, ensure_ascii=True, allow_nan=False, separators=(",", ":"))
     return text.replace("<", "\\u003c").replace(">", "\\u003e").replace("&", "\\u0026")
+
+
+class StringTable:
+    """A list of distinct texts; columns refer to a text by its index, so each is stored once."""
+
+    def __init__(self, known: Sequence[str] = ()) -> None:
+        self._indexes = {text: number for number, text in enumerate(known)}
+
+    def intern(self, text: str) -> int:
+        return self._indexes.setdefault(text, len(self._indexes))
+
+    def as_list(self) -> list[str]:
+        return list(self._indexes)
+
+
+def packed(values: Iterable[int]) -> str:
+    return pack(np.fromiter(values, np.int64))

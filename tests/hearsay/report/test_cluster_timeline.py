@@ -13,7 +13,8 @@ from hearsay.histories.cluster.trace import NodeEvent, RoleChanged
 from hearsay.histories.journal.pairing import pair_events
 from hearsay.histories.op import FOREVER
 from hearsay.report.cluster_timeline import NO_ROLE, build_timeline
-from hearsay.report.html.payload import StringTable, cluster_payload
+from hearsay.report.html.payload import cluster_payload
+from hearsay.report.html.script_json import StringTable
 
 
 def fault(number: int, kind: str, began: int, ended: int, *, effect: bool = True) -> list[Event]:

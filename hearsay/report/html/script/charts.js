@@ -3,9 +3,11 @@
 // uPlot's own zooming is off: the shared view `overview` sets the time axis of every chart.
 
 import uPlot from "uplot";
+import { rememberControl } from "./address.js";
 import { BEGIN, END, OUTCOMES, SHADES, faultsDuring, continuations, lastBefore, nameOfFault, nodes, names, ops, series, unavailable } from "./data.js";
 import { isKept, overview, pickMoment, pickOp } from "./chosen.js";
 import { markMoment, shadeFaults } from "./faults.js";
+import { chosenFunction, onFiltered } from "./filters.js";
 import { duration, grouped, roundDuration, seconds } from "./format.js";
 import { navigable } from "./navigation.js";
 import { colour, nodeColour, tinted, whenSeen } from "./paint.js";
@@ -160,13 +162,12 @@ function draw(plot, host, { height, instants, values, lines, scale, format, unde
 }
 
 /** Return the quantiles and rates of the named function, or of all calls if no function has that name.
- * @param {string} name */
+ * @param {string | null} name */
 const seriesOf = (name) => series.functions.find((one) => one.name === name) ?? series.all;
-let chosenFunction = "";
 
 function startLatency() {
   if (!document.getElementById("latency")) return;
-  const { width } = series, { quantiles, rates } = seriesOf(chosenFunction);
+  const { width } = series, { quantiles, rates } = seriesOf(chosenFunction());
   const instants = rates[0].map((_, i) => BEGIN + (i + 0.5) * width);
   let least = Infinity, most = 0;
   for (const took of ops.took) if (took >= 0) { least = Math.min(least, took); most = Math.max(most, took); }
@@ -246,11 +247,12 @@ for (const took of ops.took) longest = Math.max(longest, took);
 
 /** @param {number} value */
 const perSecond = (value) => `${value >= 100 ? grouped(Math.round(value)) : Math.round(value * 10) / 10}/s`;
-let splitByFunction = false;
+const rateSplit = /** @type {HTMLSelectElement} */ (byId("rate-split"));
 
 function startRate() {
-  const { width, functions } = series, { rates } = seriesOf(chosenFunction);
+  const { width, functions } = series, { rates } = seriesOf(chosenFunction());
   const total = (/** @type {number[][]} */ of) => of[0].map((_, i) => of.reduce((sum, rate) => sum + rate[i], 0));
+  const splitByFunction = rateSplit.value === "call";
   const lines = splitByFunction
     ? functions.map((one, i) => ({ name: one.name, colour: FUNCTION_COLOURS[i % FUNCTION_COLOURS.length], width: 2 }))
     : OUTCOMES.map((name, i) => ({ name, colour: SHADES[i], width: i ? 2 : 1.6, fill: i === 0 }));
@@ -353,13 +355,11 @@ export function start() {
   if (!document.getElementById("rate")) return;
   startLatency();
   startRate();
-  byId("rate-split").addEventListener("change", (event) => {
-    splitByFunction = /** @type {HTMLSelectElement} */ (event.target).value === "function";
-    startRate();
-  });
-  byId("by-f").addEventListener("change", (event) => {
-    const { selectedOptions } = /** @type {HTMLSelectElement} */ (event.target);
-    chosenFunction = selectedOptions[0].value === "" ? "" : selectedOptions[0].text;
+  rememberControl("rate-by", rateSplit, startRate);
+  let drawnFunction = chosenFunction();
+  onFiltered(() => {
+    if (drawnFunction === chosenFunction()) return;
+    drawnFunction = chosenFunction();
     startLatency();
     startRate();
   });

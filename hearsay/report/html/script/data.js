@@ -67,13 +67,14 @@ export const CAUSE = raw.cause;
 export const continuations = raw.continuations ?? { points: [], interval: null };
 
 const columns = raw.ops;
-/** The drawn operations, as one array per column. A `row` is an index into these arrays, which are sorted by
+/** All operations, as one array per column. A `row` is an index into these arrays, which are sorted by
  * invocation. `took` is the latency, or -1 if no answer came. */
 export const ops = {
   count: /** @type {number} */ (columns.count),
   index: unpack(columns.index),
   process: unpack(columns.process),
   lane: unpack(columns.lane),
+  node: unpack(columns.node),
   invoked: unpack(columns.invoked),
   took: unpack(columns.took),
   outcome: unpack(columns.outcome),
@@ -84,6 +85,7 @@ export const ops = {
   trail: unpack(columns.trail),
   clients: /** @type {number[]} */ (columns.clients),
   fs: /** @type {string[]} */ (columns.fs),
+  nodes: /** @type {string[]} */ (columns.nodes),
   keys: /** @type {string[]} */ (columns.keys),
   keysets: /** @type {number[][]} */ (columns.keysets),
   texts: /** @type {string[]} */ (columns.texts),
@@ -137,7 +139,7 @@ export function valueAt(track, time) {
   return position < 0 ? null : track.value[position];
 }
 
-/** Return the row of the operation with this history index, or -1 if it is not drawn. @param {number} index */
+/** Return the row of the operation with this history index, or -1 if there is none. @param {number} index */
 export function rowOf(index) {
   const position = lastBefore(ops.index, index);
   return position >= 0 && ops.index[position] === index ? position : -1;
@@ -154,6 +156,10 @@ export function explainedBy(row) {
 export const callOf = (row) => ops.texts[ops.call[row]];
 /** @param {number} row */
 export const answerOf = (row) => ops.texts[ops.answer[row]];
+/** Return the node that answered, or that was asked last if none did; "" if it is unknown. @param {number} row */
+export const nodeOf = (row) => ops.nodes[ops.node[row]] ?? "";
+/** Name the process and its node: "process 4 at n1". @param {number} row */
+export const callerOf = (row) => `process ${ops.process[row]}${nodeOf(row) && ` at ${nodeOf(row)}`}`;
 /** Return when the operation was answered, or -1 if it never was. @param {number} row */
 export const completedAt = (row) => ops.took[row] < 0 ? -1 : ops.invoked[row] + ops.took[row];
 /** @param {Fault} fault */

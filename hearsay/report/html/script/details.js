@@ -2,12 +2,13 @@
 // at the selected moment.
 
 import {
-  END, anomalies, answerOf, callOf, completedAt, explainedBy, faults, faultsDuring, nameOfFault, nodes, ops, rowOf,
+  END, anomalies, answerOf, callerOf, callOf, completedAt, explainedBy, faults, faultsDuring, nameOfFault, nodeOf, nodes, ops, rowOf,
 } from "./data.js";
 import { onPicked, picked, pickMoment, pickOp } from "./chosen.js";
 import { isKnown, stateAt } from "./cluster.js";
 import { faultsAround } from "./faults.js";
 import { counted, duration, grouped, instant } from "./format.js";
+import { expandable, wholeText } from "./texts.js";
 
 const panel = /** @type {HTMLElement} */ (document.getElementById("picked"));
 const AROUND = 4;
@@ -27,10 +28,14 @@ function part(title, children) {
   return made;
 }
 
-/** @param {[string, string][]} pairs */
+/** @param {[string, string | Node][]} pairs Those with an empty text are left out */
 function facts(pairs) {
   const list = document.createElement("dl");
-  for (const [name, value] of pairs) if (value) list.append(element("dt", name), element("dd", value));
+  for (const [name, value] of pairs.filter(([, shown]) => shown)) {
+    const definition = document.createElement("dd");
+    definition.append(value);
+    list.append(element("dt", name), definition);
+  }
   return list;
 }
 
@@ -38,7 +43,7 @@ function facts(pairs) {
  * @param {number} index The operation's index in the history @param {string} [kind] */
 function link(index, kind) {
   const row = rowOf(index);
-  const text = row < 0 ? `#${index}` : `process ${ops.process[row]}: ${callOf(row)} ${answerOf(row)}`;
+  const text = row < 0 ? `#${index}` : `${callerOf(row)}: ${callOf(row)} ${answerOf(row)}`;
   const button = /** @type {HTMLButtonElement} */ (element("button", text, `op ${kind ?? ""}`));
   button.type = "button";
   button.disabled = row < 0;
@@ -52,14 +57,18 @@ function link(index, kind) {
 function operation(row) {
   const proves = anomalies.flatMap((one) => (one.evidence.includes(ops.index[row]) ? [one.kind] : []));
   const ended = completedAt(row), begun = ops.invoked[row];
+  const text = (/** @type {number} */ index) => expandable(ops.texts[index], wholeText(index));
+  const call = element("p", "", "call");
+  call.append(text(ops.call[row]), " ", text(ops.answer[row]));
   return part(`Operation #${ops.index[row]}`, [
-    element("p", `${callOf(row)}  ${answerOf(row)}`, "call"),
+    call,
     facts([
       ["outcome", ["ok: this was the answer", "failed: it certainly took no effect", "unknown: it may have taken effect, or may yet"][ops.outcome[row]]],
       ["made by", `process ${ops.process[row]}`],
+      [["answered by", "failed at", "sent to"][ops.outcome[row]], nodeOf(row) && element("b", nodeOf(row))],
       ["called", instant(begun)],
       ["answered", ended < 0 ? "never" : `${instant(ended)}, after ${duration(ended - begun)}`],
-      ["nodes", ops.trail[row] < 0 ? "" : ops.texts[ops.trail[row]]],
+      ["route", ops.trail[row] < 0 ? "" : text(ops.trail[row])],
       ["faults", faultsDuring(begun, ended < 0 ? END : ended).map(nameOfFault).join("; ")],
       ["proves", [...new Set(proves)].join(", ")],
     ]),

@@ -1,14 +1,18 @@
 // The lines of the nodes' logs around the selected moment, with the faults that began and ended among them.
 
+import { rememberControl } from "./address.js";
 import { BEGIN, anomalies, faults, lastBefore, logs, nameOfFault, names } from "./data.js";
 import { onPicked, picked, pickMoment } from "./chosen.js";
-import { counted, seconds } from "./format.js";
+import { counted, cut, seconds } from "./format.js";
 import { nodeColour } from "./paint.js";
+import { expandable } from "./texts.js";
 
 /** @typedef {{at: number, node: number, text: string, kind: string}} Entry `node` is -1 for a fault or a moment */
 
 /** The list holds this many lines before the moment, and as many after it. */
 const AROUND = 150;
+/** A longer line is shown whole only on request. */
+const LINE_MAX = 500;
 
 const byId = (/** @type {string} */ id) => /** @type {HTMLInputElement} */ (document.getElementById(id));
 
@@ -28,7 +32,7 @@ function item({ at, node, text, kind }) {
   const made = document.createElement("li"), who = element("b", names[node] ?? "");
   if (node >= 0) who.style.color = `var(--${nodeColour(node)})`;
   made.className = kind;
-  made.append(element("time", seconds(at, 1e6)), who, element("span", text));
+  made.append(element("time", seconds(at, 1e6)), who, expandable(cut(text, LINE_MAX), text));
   return made;
 }
 
@@ -58,7 +62,8 @@ function show() {
 export function start() {
   if (!byId("logs")) return;
   for (const node of [...new Set(logs.node)].sort((a, b) => a - b)) byId("logs-node").append(new Option(names[node]));
-  for (const id of ["logs-node", "logs-search"]) byId(id).addEventListener("input", show);
+  rememberControl("log", byId("logs-node"), show);
+  rememberControl("log-search", byId("logs-search"), show);
   onPicked(show);
   show();
 }

@@ -1,6 +1,8 @@
 // The report's entry point: starts every plot, and connects the buttons and the keyboard shortcuts.
 
+import * as address from "./address.js";
 import * as charts from "./charts.js";
+import * as chosen from "./chosen.js";
 import * as cluster from "./cluster.js";
 import * as details from "./details.js";
 import * as bands from "./faults.js";
@@ -10,7 +12,7 @@ import * as messages from "./messages.js";
 import * as strip from "./strip.js";
 import * as timeline from "./timeline.js";
 import { BEGIN, CAUSE, END, TIMED, anomalies, completedAt, faults, continuations, ops, rowOf } from "./data.js";
-import { CLOSE, closeUp, overview, picked, pickMoment, pickOp } from "./chosen.js";
+import { CLOSE, closeUp, isProof, overview, picked, pickMoment, pickOp } from "./chosen.js";
 import { seconds } from "./format.js";
 import { moved } from "./navigation.js";
 import { always, invalidate, repaint } from "./paint.js";
@@ -20,10 +22,11 @@ const byId = (/** @type {string} */ id) => /** @type {HTMLElement} */ (document.
 /** The index of the first anomaly whose time is known, or -1 if there is none. */
 const first = anomalies.findIndex((anomaly) => anomaly.at >= 0);
 
-/** Select an anomaly and zoom the plots to the time around it. @param {number} number */
+/** Select an anomaly, show the operations on its key, and zoom the plots to the time around it. @param {number} number */
 function goTo(number) {
-  const { at, from, to, culprit, evidence } = anomalies[number];
+  const { at, from, to, culprit, evidence, keys } = anomalies[number];
   picked.anomaly = number;
+  filters.showOnly(keys.length === 1 ? keys[0] : null);
   // Nodes change their roles far more slowly than calls are answered, so their violations get more room.
   const pad = Math.max((to - from) * 0.15, !TIMED ? 2 : evidence.length ? 20e6 : 500e6);
   overview.show(from - pad, to + pad);
@@ -48,6 +51,7 @@ function connectToolbar() {
   const actions = {
     in: () => overview.zoom(0.5), out: () => overview.zoom(2), all: () => overview.showAll(),
     closer: () => closeUp.zoom(0.5), wider: () => closeUp.zoom(2), help,
+    clear: () => filters.showOnly(null), previous: () => timeline.step(-1), next: () => timeline.step(1),
   };
   for (const button of document.querySelectorAll("[data-do]"))
     button.addEventListener("click", actions[/** @type {HTMLElement} */ (button).dataset.do ?? ""]);
@@ -63,6 +67,12 @@ function help() {
   if (dialog.open) dialog.close(); else dialog.showModal();
 }
 
+function focusSearch() {
+  const field = /** @type {HTMLInputElement} */ (byId("search"));
+  field.focus();
+  field.select();
+}
+
 function connectKeys() {
   document.addEventListener("keydown", (event) => {
     if (event.ctrlKey || event.metaKey || event.altKey || event.defaultPrevented) return;
@@ -71,11 +81,12 @@ function connectKeys() {
       if (target instanceof HTMLInputElement) target.blur(); else pickOp(-1);
       return;
     }
+    if (event.key === "Enter" && target === byId("search") && !event.isComposing) timeline.step(event.shiftKey ? -1 : 1);
     if (target instanceof HTMLInputElement || target instanceof HTMLSelectElement) return;
     /** @type {Record<string, () => void>} */
     const keys = {
-      "?": help, "/": () => byId("search").focus(), "[": () => timeline.step(-1), "]": () => timeline.step(1),
-      f: filters.clear,
+      "?": help, "/": focusSearch, "[": () => timeline.step(-1), "]": () => timeline.step(1),
+      f: () => filters.showOnly(null),
     };
     if (first >= 0) keys.g = () => { goTo(first); scrollToPlots(); };
     // Arrow keys are left to scroll the page; a plot that has the focus handles them itself.
@@ -85,30 +96,31 @@ function connectKeys() {
   });
 }
 
-function connectCopying() {
-  if (!navigator.clipboard) return;
-  for (const button of /** @type {NodeListOf<HTMLElement>} */ (document.querySelectorAll("[data-copy]"))) {
-    button.hidden = false;
-    button.addEventListener("click", async () => {
-      await navigator.clipboard.writeText(byId(button.dataset.copy ?? "").textContent ?? "");
-      button.textContent = "copied";
-    });
-  }
+/** Let `button` copy a text. @param {HTMLElement} button @param {() => string} text */
+function connectCopy(button, text) {
+  const label = button.textContent;
+  button.hidden = false;
+  button.addEventListener("click", () => {
+    // The sandbox of "hearsay serve" forbids `navigator.clipboard`, but not this older way.
+    const write = (/** @type {ClipboardEvent} */ event) => {
+      event.clipboardData?.setData("text/plain", text());
+      event.preventDefault();
+    };
+    document.addEventListener("copy", write);
+    button.textContent = document.execCommand("copy") ? "copied" : "could not copy";
+    document.removeEventListener("copy", write);
+  });
+  button.addEventListener("blur", () => { button.textContent = label; });
 }
 
-function startPlots() {
-  for (const part of [strip, bands, timeline, cluster, logs, messages, filters, charts, details]) part.start();
-  connectToolbar();
-  connectKeys();
-  const meanwhile = document.getElementById("meanwhile"), cause = anomalies[CAUSE]?.at ?? -1;
-  if (meanwhile && cause >= 0 && faults.length) meanwhile.textContent = `At ${seconds(cause, 1e6)}, ${bands.faultsAround(cause)}.`;
+/** Choose the view of an address without settings: the first violation, or else the run from its start. */
+function showFirstView() {
   if (first >= 0) {
     goTo(first);
     if (continuations.interval) {
       const [from, to] = continuations.interval, pad = Math.max(overview.span * 0.1, 500e6);
       overview.show(Math.min(overview.from, from - pad), Math.max(overview.to, to + pad));
     }
-    if (anomalies[first].keys.length === 1) filters.showKey(anomalies[first].keys[0]);
     // In a narrow window, the details of a selection would cover part of the plots.
     if (!matchMedia("(min-width: 1200px)").matches) pickOp(-1);
   } else {
@@ -118,6 +130,32 @@ function startPlots() {
     const busy = (ops.invoked[Math.floor(ops.count * 0.98)] ?? BEGIN) - BEGIN;
     if (busy > 0 && busy < (END - BEGIN) * 0.6) overview.show(BEGIN, BEGIN + busy * 1.1);
   }
+  messages.avoidCrowd();
+}
+
+/** Finish showing the view of an address. @param {URLSearchParams} given @param {boolean} isFollowed */
+function showRestored(given, isFollowed) {
+  filters.apply();
+  const { row } = picked;
+  // An address may name only an operation, as the links in a proof do. Show it with its violation, if it has one.
+  if (row >= 0 && given.size === 1) {
+    const proved = anomalies.findIndex((anomaly, number) => anomaly.at >= 0 && isProof(row, number));
+    const room = Math.max(ops.took[row] * 3, CLOSE);
+    if (proved >= 0) goTo(proved); else overview.show(ops.invoked[row] - room, ops.invoked[row] + room);
+    pickOp(row);
+  }
+  if (isFollowed) byId("over-time").scrollIntoView();
+}
+
+function startPlots() {
+  for (const part of [chosen, filters, strip, bands, timeline, cluster, logs, messages, charts, details]) part.start();
+  connectToolbar();
+  connectKeys();
+  connectCopy(byId("copy-address"), address.addressOfView);
+  const meanwhile = document.getElementById("meanwhile"), cause = anomalies[CAUSE]?.at ?? -1;
+  if (meanwhile && cause >= 0 && faults.length) meanwhile.textContent = `At ${seconds(cause, 1e6)}, ${bands.faultsAround(cause)}.`;
+  showFirstView();
+  address.start(showRestored);
   new ResizeObserver(() => invalidate()).observe(byId("panels"));
   matchMedia("(prefers-color-scheme: dark)").addEventListener("change", () => repaint());
   const printing = (/** @type {boolean} */ on) => {
@@ -129,7 +167,8 @@ function startPlots() {
   invalidate();
 }
 
-connectCopying();
+for (const button of /** @type {NodeListOf<HTMLElement>} */ (document.querySelectorAll("[data-copy]")))
+  connectCopy(button, () => byId(button.dataset.copy ?? "").textContent ?? "");
 if (document.getElementById("over-time")) startPlots();
 /** Exposed for tests and for the browser's console. */
 Object.assign(globalThis, { hearsay: { ops, overview, closeUp, picked, pickOp, pickMoment, goTo } });

@@ -1,6 +1,9 @@
 // The space-time diagram (Lamport 1978): the messages between clients and nodes around one moment.
 
-import { CAUSE, SHADES, anomalies, answerOf, callOf, completedAt, faults, lastBefore, messages, names, nodes, ops, rowOf } from "./data.js";
+import { remember, rememberControl } from "./address.js";
+import {
+  CAUSE, SHADES, anomalies, answerOf, callerOf, callOf, completedAt, faults, lastBefore, messages, names, nodeOf, nodes, ops, rowOf,
+} from "./data.js";
 import { closeUp, isProof, overview, picked, pickOp, pickMoment } from "./chosen.js";
 import { BAND, drawTimeline, rowLabel } from "./cluster.js";
 import { drawFaults, markMoment, named, shadeFaults } from "./faults.js";
@@ -29,9 +32,11 @@ const counts = messages.kinds.map(() => 0);
 for (const kind of messages.kind) counts[kind]++;
 // Gossip would bury the other messages, so it starts switched off unless it is the only kind.
 const isAlone = counts.every((number, kind) => !number || messages.kinds[kind] === "gossip");
-const shownKinds = messages.kinds.map((kind) => kind !== "gossip" || isAlone || !messages.isRaft);
+const usualKinds = messages.kinds.map((kind) => kind !== "gossip" || isAlone || !messages.isRaft);
+let shownKinds = [...usualKinds];
 /** The index in `names` of the only party whose messages are shown, or -1 for all. */
 let only = -1;
+const choice = /** @type {HTMLSelectElement} */ (document.getElementById("messages-node"));
 const clients = names.indexOf("clients");
 const services = [...new Set([...messages.source, ...messages.target])].map((name) => names[name])
   .filter((name) => name !== "clients" && !nodes.some((node) => node.name === name)).sort().slice(0, SERVICES_MAX);
@@ -254,7 +259,7 @@ function drawOps(context, { view, width, anomaly, rows: bars, rowsAt }) {
     const caption = cut(`${callOf(row)} ${answerOf(row)}`, LABEL_MAX);
     const begin = Math.max(left, GUTTER), end = Math.min(right, width - RIGHT);
     // Use the longest text that fits inside the bar, to its right or to its left.
-    for (const text of [`${name} process ${ops.process[row]}: ${caption}`, `${name} ${caption}`, caption, name]) {
+    for (const text of [`${name} ${callerOf(row)}: ${caption}`, `${name} ${caption}`, caption, name]) {
       const length = context.measureText(text).width + 8;
       const x = end - begin > length ? begin : end + length < width - RIGHT ? end : begin - length;
       if (x < GUTTER) continue;
@@ -274,28 +279,32 @@ function toolbar(bar) {
     if (!counts[position]) continue;
     const label = document.createElement("label"), box = document.createElement("input"), mark = document.createElement("i");
     box.type = "checkbox";
-    box.checked = shownKinds[position];
+    box.autocomplete = "off";
+    always(() => { box.checked = shownKinds[position]; });
     box.addEventListener("change", () => { shownKinds[position] = box.checked; invalidate(); });
     always(() => { mark.style.background = colourOf(kind); });
     label.append(box, mark, kind);
     bar.append(label);
   }
-  const choice = /** @type {HTMLSelectElement} */ (document.getElementById("messages-node"));
-  choice.append(...parties.map((name) => new Option(name, String(names.indexOf(name)))));
-  choice.addEventListener("change", () => { only = Number(choice.value); invalidate(); });
-  // The first view is chosen after all parts of the page have started.
-  queueMicrotask(() => {
-    if (messages.isRaft || visible(closeUp).length <= CROWD) return;
-    only = names.indexOf(suspect());
-    choice.value = String(only);
+  remember("hidden", () => (String(shownKinds) === String(usualKinds) ? null : messages.kinds.filter((_, i) => !shownKinds[i]).join()), (text) => {
+    shownKinds = text === null ? [...usualKinds] : messages.kinds.map((kind) => !`,${text},`.includes(`,${kind},`));
   });
+  choice.append(...parties.map((name) => new Option(name, name)));
+  rememberControl("messages", choice, () => { only = names.indexOf(choice.value); });
+}
+
+/** If the close-up has too many messages to tell apart, show only those of one node. */
+export function avoidCrowd() {
+  if (!choice || messages.isRaft || visible(closeUp).length <= CROWD) return;
+  choice.value = suspect();
+  only = names.indexOf(choice.value);
 }
 
 /** Return the node that the diagnosed anomaly names, or that gave its last answer, or that the first fault hit, or n0. */
 function suspect() {
   const { nodes: blamed = [], culprit = null, evidence = [] } = anomalies[CAUSE] ?? {};
-  const trail = ops.texts[ops.trail[rowOf(culprit ?? evidence[evidence.length - 1] ?? -1)]] ?? "";
-  return [...blamed, ...trail.split(/\W/), ...faults[0]?.nodes ?? []].find((name) => parties.includes(name)) ?? parties[0];
+  const answering = nodeOf(rowOf(culprit ?? evidence[evidence.length - 1] ?? -1));
+  return [...blamed, answering, ...faults[0]?.nodes ?? []].find((name) => parties.includes(name)) ?? parties[0];
 }
 
 /** Set up a space-time diagram that shows the interval of `view`. `choose` picks the messages to draw.

@@ -1,11 +1,11 @@
 // A strip of the whole run. A window on it marks the interval that the plots show, and can be moved and resized.
 
-import { BEGIN, anomalies, faults, series } from "./data.js";
-import { overview, picked } from "./chosen.js";
+import { BEGIN, anomalies, faults, ops, series } from "./data.js";
+import { keptMask, overview, picked } from "./chosen.js";
 import { clipped, colour, sharpCanvas, tinted, whenSeen } from "./paint.js";
 import { GUTTER, RIGHT, View, plotWidth } from "./view.js";
 
-const HEIGHT = 34, FAULTS = 5, EDGE = 7, BELOW = 8;
+const HEIGHT = 34, FAULTS = 5, EDGE = 7, BELOW = 8, MATCH = 10;
 const whole = new View(overview.whole.from, overview.whole.to, 1);
 
 /** Draw the rate of ok operations over time. @param {CanvasRenderingContext2D} context @param {number} width */
@@ -17,6 +17,23 @@ function drawRate(context, width) {
     const height = Math.min(rate / top, 1) * room;
     context.fillRect(left, HEIGHT - FAULTS - height, right - left + 0.3, height);
   });
+}
+
+/** The x positions of the operations that pass the filters. They are kept, since panning redraws the strip.
+ * @type {{mask: Uint8Array | null, width: number, positions: number[]}} */
+let matches = { mask: null, width: 0, positions: [] };
+
+/** Mark the operations that pass the filters, so that those outside the window can be seen too.
+ * @param {CanvasRenderingContext2D} context @param {number} width */
+function drawMatches(context, width) {
+  const mask = keptMask();
+  if (mask !== matches.mask || width !== matches.width) {
+    const positions = new Set();
+    for (let row = 0; mask && row < ops.count; row++) if (mask[row]) positions.add(Math.round(whole.xOf(ops.invoked[row], width)));
+    matches = { mask, width, positions: [...positions] };
+  }
+  context.fillStyle = colour("ok-match");
+  for (const x of matches.positions) context.fillRect(x - 1, HEIGHT - FAULTS - MATCH, 2, MATCH);
 }
 
 /** Return the top of a scale for `values`: their maximum, or less if a few outliers would flatten all the others.
@@ -41,6 +58,7 @@ function draw(context, width) {
   context.fillStyle = tinted("paper", 0.7);
   context.fillRect(GUTTER, 0, left - GUTTER, HEIGHT);
   context.fillRect(right, 0, width, HEIGHT);
+  drawMatches(context, width);
   anomalies.forEach(({ at }, position) => {
     if (at < 0 || position === picked.anomaly) return;
     context.fillStyle = colour("muted");

@@ -3,8 +3,10 @@
 // Operations are sorted by invocation, and `reach[i]` is the latest end among operations 0..i. Since `reach` never
 // decreases, a binary search finds the first operation that may overlap the visible interval.
 
-import { END, OUTCOMES, SHADES, anomalies, answerOf, callOf, completedAt, explainedBy, faultsDuring, nameOfFault, ops, rowOf } from "./data.js";
-import { isKept, isProof, keptMask, overview, pickOp, picked } from "./chosen.js";
+import {
+  END, OUTCOMES, SHADES, anomalies, answerOf, callerOf, callOf, completedAt, explainedBy, faultsDuring, nameOfFault, nodeOf, ops, rowOf,
+} from "./data.js";
+import { isKept, isProof, keptMask, onPicked, overview, pickOp, picked } from "./chosen.js";
 import { markMoment, shadeFaults } from "./faults.js";
 import { cut, duration, instant } from "./format.js";
 import { navigable } from "./navigation.js";
@@ -14,6 +16,8 @@ import { GUTTER, RIGHT, plotWidth } from "./view.js";
 /** @typedef {import("./tooltip.js").Line} Line */
 
 const AXIS = 22, TOP = 6, LABELS_MAX = 120, NAME_MAX = 36, APART_MIN = 12, { count } = ops, view = overview;
+/** An operation that matches the filters is at least this many pixels wide, at any zoom. */
+const MATCH_MIN = 3;
 const lanes = ops.clients.length;
 const rowHeight = Math.max(9, Math.min(24, Math.floor(520 / lanes)));
 const bar = Math.max(4, rowHeight - 5), pad = (rowHeight - bar) / 2;
@@ -68,7 +72,8 @@ class Batch {
 /** Lay out the visible bars. Return their rectangles by outcome (`batches`), the bars that need a frame (`marked`),
  * and the bars that have room for a label (`wide`). */
 function layOut(/** @type {number} */ width) {
-  const batches = [0, 1, 2].map(() => ({ in: new Batch(), out: new Batch(), edge: new Batch() }));
+  const batches = [0, 1, 2].map(() => ({ in: new Batch(), out: new Batch(), edge: new Batch(), match: new Batch() }));
+  const matchEnds = new Float64Array(lanes);
   const from = new Float64Array(lanes), to = new Float64Array(lanes).fill(-1), style = new Int8Array(lanes).fill(-1);
   const scale = plotWidth(width) / view.span, origin = GUTTER - view.from * scale;
   /** @type {Box[]} */
@@ -105,6 +110,12 @@ function layOut(/** @type {number} */ width) {
       batches[2].edge.add(left, y + bar - 1.5, right - left, 1.5);
     }
     const y = topOf(lane) + pad;
+    // A narrow match would drown among its neighbours, so it gets a mark of its own, unless one is there already.
+    if (mask?.[i] && right - left < 2 * MATCH_MIN && left >= matchEnds[lane]) {
+      const length = Math.max(right - left, MATCH_MIN), begin = Math.min(left, width - RIGHT - length);
+      batches[outcome].match.add(begin, y - 1, length, bar + 2);
+      matchEnds[lane] = left + length - 1;
+    }
     if (isMarked) marked.push([i, left, y, right]);
     if (right - left > 44 && rowHeight >= 13 && !(kind & 1) && !isProof(i)) wide.push([i, left, y, right]);
   }
@@ -120,6 +131,7 @@ function drawBars(context, width) {
   batches[1].in.paint(context, colour("fail"));
   batches[2].in.paint(context, tinted("info", view.span > END / 2 ? 0.35 : 0.22));
   batches[2].edge.paint(context, colour("info"));
+  SHADES.forEach((name, outcome) => batches[outcome].match.paint(context, colour(`${name}-match`)));
   context.font = `${Math.min(11.5, rowHeight * 0.56)}px ${colour("mono")}`;
   context.textBaseline = "middle";
   context.textAlign = "left";
@@ -159,7 +171,10 @@ function drawMarks(context, marked, width, letter) {
   context.textAlign = "left";
   for (const [row, left, y, right] of rowHeight < 13 ? [] : proofs) {
     const begin = Math.max(left, GUTTER), room = (Math.min(right, width - RIGHT) - begin - 10) / letter;
-    const texts = [names[ops.index[row]] ?? `${callOf(row)} ${answerOf(row)}`, ...(isCulprit(row) ? [] : [callOf(row)])];
+    // A transaction of a cycle goes by its name, as in the explanation.
+    const label = [names[ops.index[row]], nodeOf(row)].filter(Boolean).join(" at "), prefix = label && `${label}: `;
+    const texts = [`${prefix}${callOf(row)} ${answerOf(row)}`, ...(isCulprit(row) ? [] : [`${prefix}${callOf(row)}`])];
+    if (names[ops.index[row]]) texts.push(label);
     const inside = texts.find((text) => text.length <= room), isInside = inside !== undefined;
     const name = inside ?? cut(texts[0], NAME_MAX), needed = name.length * letter + 10;
     const x = isInside ? begin : [right + 3, left - 3 - needed].find((at) => at >= GUTTER && at + needed < width - RIGHT
@@ -218,19 +233,21 @@ export function described(row) {
   const evidence = ops.evidence.has(ops.index[row]) ? " · evidence of a violation" : "";
   return [
     [`${callOf(row)}  ${answerOf(row)}`, "title"],
-    [`#${ops.index[row]} · process ${ops.process[row]} · ${OUTCOMES[ops.outcome[row]]}${evidence}`, ""],
+    [`#${ops.index[row]} · ${callerOf(row)} · ${OUTCOMES[ops.outcome[row]]}${evidence}`, ""],
     [ended < 0 ? `called at ${instant(begun)}, never answered: may take effect at any later time`
       : `${instant(begun)} to ${instant(ended)}, ${duration(ended - begun)}`, "dim"],
     .../** @type {Line[]} */ (during.length ? [[`during ${during.map(nameOfFault).join("; ")}`, "dim"]] : []),
   ];
 }
 
-/** Select the next or previous operation that passes the filters, in order of invocation.
- * @param {number} by 1 or -1 */
+/** Select the next or previous operation that passes the filters, in order of invocation. After the last one comes the
+ * first. Without a selection, begin at the left edge of the view. @param {number} by 1 or -1 */
 export function step(by) {
-  let row = picked.row < 0 ? firstReaching(view.from) - by : picked.row;
-  do row += by; while (row >= 0 && row < count && !isKept(row));
-  if (row >= 0 && row < count) pickOp(row);
+  const start = picked.row < 0 ? firstReaching(view.from) - Math.max(by, 0) : picked.row;
+  for (let steps = 1; steps <= count; steps++) {
+    const row = (start + by * steps + count) % count;
+    if (isKept(row)) return pickOp(row);
+  }
 }
 
 /** Select the same client's next or previous operation that passes the filters. @param {number} by */
@@ -283,6 +300,11 @@ export function start() {
   scroll.append(behind);
   scroll.style.maxHeight = `${TOP + HEIGHT_MAX + AXIS}px`;
   scroll.addEventListener("scroll", invalidate);
+  onPicked(() => {
+    if (picked.row < 0 || lanes * rowHeight <= HEIGHT_MAX) return;
+    const top = ops.lane[picked.row] * rowHeight;
+    if (top < scroll.scrollTop || top + rowHeight > scroll.scrollTop + HEIGHT_MAX) scroll.scrollTop = top - HEIGHT_MAX / 2;
+  });
   whenSeen(plot, () => {
     const isPrinting = document.documentElement.classList.contains("printing");
     bottom = TOP + Math.min(lanes * rowHeight, isPrinting ? PRINTED_MAX : HEIGHT_MAX);

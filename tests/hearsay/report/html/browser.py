@@ -3,13 +3,17 @@
 from __future__ import annotations
 
 import shutil
-from collections.abc import Iterator
-from contextlib import contextmanager
+from collections.abc import Callable, Iterator
+from contextlib import AbstractContextManager, contextmanager
 from dataclasses import dataclass, field
 from pathlib import Path
-from typing import Any, Final
+from typing import Any, Final, TypeAlias
 
-from playwright.sync_api import Browser, Page, Playwright, ViewportSize
+import pytest
+from playwright.sync_api import Browser, Page, Playwright, ViewportSize, sync_playwright
+
+from hearsay.report.data import ReportData
+from hearsay.report.html.page import render
 
 NAMES: Final = ("chromium", "chromium-browser", "google-chrome")
 LAUNCH: Final = ("--no-sandbox", "--disable-background-networking")
@@ -76,7 +80,9 @@ def opened(browser: Browser, document: Path, **options: Any) -> Iterator[Opened]
         page.on(
             "request",
             lambda request: (
-                None if request.url == document.as_uri() else tab.complaints.append(request.url)
+                None
+                if request.url.partition("#")[0] == document.as_uri()
+                else tab.complaints.append(request.url)
             ),
         )
         page.goto(document.as_uri())
@@ -84,3 +90,24 @@ def opened(browser: Browser, document: Path, **options: Any) -> Iterator[Opened]
         yield tab
     finally:
         context.close()
+
+
+Show: TypeAlias = Callable[..., AbstractContextManager[Opened]]
+
+
+@pytest.fixture(scope="module")
+def browser() -> Iterator[Browser]:
+    with sync_playwright() as playwright:
+        chromium = launch(playwright)
+        yield chromium
+        chromium.close()
+
+
+@pytest.fixture
+def show(browser: Browser, tmp_path: Path) -> Show:
+    def shown(report: ReportData, **options: Any) -> AbstractContextManager[Opened]:
+        document = tmp_path / "report.html"
+        document.write_text(render(report), encoding="utf-8")
+        return opened(browser, document, **options)
+
+    return shown

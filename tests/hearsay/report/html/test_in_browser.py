@@ -2,14 +2,11 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator
-from contextlib import AbstractContextManager
+from collections.abc import Callable
 from dataclasses import replace
-from pathlib import Path
-from typing import Any, TypeAlias
 
 import pytest
-from playwright.sync_api import Browser, expect, sync_playwright
+from playwright.sync_api import expect
 
 from hearsay.analysis.diagnosis.messages import Arrow, Messages
 from hearsay.base.units import SECOND, Nanos
@@ -19,11 +16,10 @@ from hearsay.histories.op import replace_fields
 from hearsay.histories.text.notation_parser import parse_history
 from hearsay.report.data import ReportData
 from hearsay.report.html.anomalies import anomaly_views
-from hearsay.report.html.page import render
 from hearsay.report.logs.node_logs import Excerpt, NodeLine
 from hearsay.shrinking.bisection import Bisection, BranchPoint
 from tests.checker.verdicts.verdicts import valid
-from tests.hearsay.report.html.browser import Opened, launch, opened
+from tests.hearsay.report.html.browser import Opened, Show, browser, show
 from tests.hearsay.report.html.hostile import hostile_report
 from tests.hearsay.report.synthetic import (
     EMPTY_CLUSTER,
@@ -36,28 +32,11 @@ from tests.hearsay.report.synthetic import (
     valid_report,
 )
 
+__all__ = ["browser", "show"]  # Fixtures that the tests use by their names.
+
 pytestmark = pytest.mark.browser
 
 PLOTS = ("moment", "faults", "timeline", "cluster", "messages", "latency", "rate", "commits")
-Show: TypeAlias = Callable[..., AbstractContextManager[Opened]]
-
-
-@pytest.fixture(scope="module")
-def browser() -> Iterator[Browser]:
-    with sync_playwright() as playwright:
-        chromium = launch(playwright)
-        yield chromium
-        chromium.close()
-
-
-@pytest.fixture
-def show(browser: Browser, tmp_path: Path) -> Show:
-    def shown(report: ReportData, **options: Any) -> AbstractContextManager[Opened]:
-        document = tmp_path / "report.html"
-        document.write_text(render(report), encoding="utf-8")
-        return opened(browser, document, **options)
-
-    return shown
 
 
 def test_log_lines_are_shown_as_text_around_the_violation_and_can_be_filtered(show: Show) -> None:
@@ -495,7 +474,7 @@ def test_charts_follow_the_chosen_function(show: Show) -> None:
         tab.settle()
         after = tab.page.locator("#rate canvas").evaluate("(canvas) => canvas.toDataURL()")
         assert before != after
-        tab.page.select_option("#rate-split", "function")
+        tab.page.select_option("#rate-split", "call")
         tab.settle()
         assert "write" in tab.text("#rate-key")
         assert tab.page.locator("#rate canvas").count() == 1
@@ -568,7 +547,7 @@ def test_crowded_messages_begin_with_one_node_and_services_have_a_line(show: Sho
     )
     with show(replace(report, messages=Messages(arrows=arrows, remark=""))) as tab:
         tab.page.locator("#messages").scroll_into_view_if_needed()
-        expect(tab.page.locator("#messages-node")).not_to_have_value("-1")
+        expect(tab.page.locator("#messages-node")).not_to_have_value("")
         for party, shown in (("all nodes", "601 messages"), ("lin-kv", "1 message ")):
             tab.page.select_option("#messages-node", label=party)
             expect(tab.page.locator("#messages-range")).to_contain_text(shown)

@@ -152,12 +152,12 @@ def test_the_page_is_utf8_and_loads_nothing_from_anywhere(report: ReportData) ->
     for tag, attributes in Document(page).tags:
         assert tag not in ALL_TAGS_THAT_LOAD
         assert not {"src", "action", "data", "srcset"} & attributes.keys()
-        assert "href" not in attributes
+        assert (attributes.get("href") or "#").startswith("#")
         assert not any(name.startswith("on") for name in attributes)
     styles = "".join(re.findall(r"<style>(.*?)</style>", page, re.DOTALL))
     assert "url(" not in styles
     assert "@import" not in styles
-    scripts = "".join(Document(page).scripts[1:])
+    scripts = "".join(Document(page).scripts[-1:])
     assert not re.search(r"\b(fetch|XMLHttpRequest|WebSocket|EventSource|importScripts)\b", scripts)
 
 
@@ -170,7 +170,7 @@ def test_embedded_data_parses_back_to_the_history(report: ReportData) -> None:
 
 def test_a_hostile_history_adds_no_element_and_no_script() -> None:
     page = render(hostile_report())
-    assert len(Document(page).scripts) == 2
+    assert len(Document(page).scripts) == 3
     assert "<img" not in page
     assert "<script>document" not in page
     assert "\x00" not in page
@@ -186,7 +186,7 @@ def test_the_policy_of_the_page_allows_exactly_its_own_script(report: ReportData
         for tag, attributes in document.tags
         if tag == "meta" and "http-equiv" in attributes
     )
-    digest = base64.b64encode(sha256(document.scripts[1].encode()).digest()).decode()
+    digest = base64.b64encode(sha256(document.scripts[-1].encode()).digest()).decode()
     assert "default-src 'none'" in policy
     assert f"script-src 'sha256-{digest}'" in policy
 

@@ -21,18 +21,14 @@ from hearsay.histories.op import FOREVER, Op
 from hearsay.histories.text.notation_parser import parse_history
 from hearsay.report.data import keys_in
 from hearsay.report.html import payload
-from hearsay.report.html.anomalies import evidence_of
+from hearsay.report.html.lanes import ROWS_MAX, clients_of
+from hearsay.report.html.operations import operations_payload
 from hearsay.report.html.payload import (
-    ROWS_MAX,
-    StringTable,
-    clients_of,
     cluster_payload,
     faults_payload,
-    ops_payload,
     run_span_ns,
-    sample_of,
 )
-from hearsay.report.html.script_json import UNKNOWN, to_script_json
+from hearsay.report.html.script_json import UNKNOWN, StringTable, to_script_json
 from hearsay.report.html.varint import pack
 from tests.fake_system import cuts_in
 from tests.hearsay.report.html.hostile import NASTY
@@ -40,7 +36,6 @@ from tests.hearsay.report.html.unpacking import unpacked
 from tests.hearsay.report.synthetic import (
     EMPTY_CLUSTER,
     Shape,
-    invalid_report,
     report_of,
     synthetic_history,
     two_leaders,
@@ -60,35 +55,6 @@ def test_plots_begin_before_a_violation_that_came_before_the_first_call() -> Non
     early = replace(two_leaders(), at=2_000_000_000)
     began, _ = run_span_ns(report_of(history, {"raft": Invalid((early,))}))
     assert began == 1_900_000_000
-
-
-def test_a_small_history_is_drawn_whole() -> None:
-    history = synthetic_history()
-    sample = sample_of(history, history.columns(), frozenset())
-    assert sample.ops == history.ops
-    assert sample.note is None
-
-
-def test_a_large_history_is_thinned_and_says_so(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(payload, "TIMELINE_OPS_MAX", 500)
-    report = invalid_report()
-    evidence = evidence_of(report.verdict)
-    columns = report.history.columns()
-    sample = sample_of(report.history, columns, evidence)
-    kept = {op.index for op in sample.ops}
-    odd = set(np.flatnonzero(columns.outcome != 0).tolist())
-    assert 400 < len(kept) <= 500
-    assert evidence | odd <= kept
-    assert sample.note is not None
-    assert f"Shows {len(kept):,} of 3,000 operations" in sample.note
-
-
-def test_mostly_unacknowledged_history_is_thinned_as_well(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(payload, "TIMELINE_OPS_MAX", 40)
-    history = synthetic_history()
-    columns = history.columns()
-    assert int((columns.outcome != 0).sum()) > 20
-    assert len(sample_of(history, columns, frozenset()).ops) <= 40
 
 
 def test_a_client_keeps_its_row_when_it_goes_on_as_a_new_process() -> None:
@@ -119,11 +85,11 @@ def test_operations_of_one_client_never_overlap() -> None:
 
 def test_columns_are_of_one_length_and_texts_occur_once() -> None:
     history = synthetic_history()
-    table = ops_payload(
-        sample_of(history, history.columns(), frozenset()), frozenset(), {7: "way"}, {}
-    )
+    table = operations_payload(
+        history.ops, evidence=frozenset(), routes={7: "way"}, elements={}
+    ).columns
     names = ("index", "process", "lane", "invoked", "took", "outcome", "f", "keyset", "call")
-    assert {len(unpacked(table[name])) for name in (*names, "answer", "trail")} == {3000}
+    assert {len(unpacked(table[name])) for name in (*names, "answer", "trail", "node")} == {3000}
     texts = table["texts"]
     assert isinstance(texts, list)
     assert len(set(texts)) == len(texts)
@@ -133,7 +99,7 @@ def test_columns_are_of_one_length_and_texts_occur_once() -> None:
 
 def test_columns_say_what_the_history_says() -> None:
     history = synthetic_history()
-    table = ops_payload(sample_of(history, history.columns(), frozenset()), frozenset(), {}, {})
+    table = operations_payload(history.ops, evidence=frozenset(), routes={}, elements={}).columns
     assert unpacked(table["invoked"]) == [op.invoked for op in history.ops]
     assert unpacked(table["took"]) == [
         UNKNOWN if op.completed == FOREVER else op.completed - op.invoked for op in history.ops
