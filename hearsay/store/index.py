@@ -11,7 +11,7 @@ from __future__ import annotations
 
 import os
 import sqlite3
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass
 from pathlib import Path
 from typing import Final, NamedTuple
@@ -25,12 +25,20 @@ from hearsay.base.stored_data.documents import (
     read_document,
 )
 from hearsay.base.wall_clock import utc_now
-from hearsay.nemesis.kinds.kinds import is_usual_variant, variants_of, without_variant
+from hearsay.nemesis.kinds.kinds import (
+    FAULT_KINDS,
+    SAMPLE_NODES,
+    is_usual_variant,
+    names_in,
+    templates_of,
+    without_variant,
+)
+from hearsay.store.injected_faults import injected_faults
 from hearsay.store.store import CAMPAIGNS, SCHEDULES, RunDirectory
 from hearsay.workloads.aliases import WORKLOAD_ALIASES
 
 FILE_NAME: Final = ".hearsay-index.sqlite"
-SCHEMA_VERSION: Final = 7 + formats.RUN.version + formats.VERDICT.version
+SCHEMA_VERSION: Final = 8 + formats.RUN.version + formats.VERDICT.version
 """The version of the SQLite table of runs; a table of another version is rebuilt.
 
 It grows with the formats that the rows are made of, because a run that an older Hearsay has listed
@@ -67,6 +75,8 @@ class RunSummary:
         sentence: The verdict as a sentence, or why the run cannot be read.
         description: The same without the word for the verdict.
         found: "checker: kind" for each kind of anomaly.
+        faults: The kinds of faults that its options request.
+        injected_faults: The kinds of the faults that it had, as its journal names them.
         system: The system that was tested; empty if the run cannot be read.
         bug: The planted bug that its nodes had; empty for correct nodes.
         campaign: The campaign that it belongs to, or empty.
@@ -79,6 +89,7 @@ class RunSummary:
     seed: int
     nodes: int
     faults: tuple[str, ...]
+    injected_faults: tuple[str, ...]
     system: str
     bug: str
     simulated: bool
@@ -102,7 +113,7 @@ class RunFilter:
     Attributes:
         system: A system's name or file; the file's directory and ".py" may be left out.
         workload: One of our names includes the runs that were asked for by other tools' names.
-        fault: A kind or variant of fault that the run's options include, or "none".
+        fault: A kind or variant of fault that was injected in the run, or "none".
         bug: The name of a bug; "none" for correct nodes, "any" for nodes with any bug.
         since, before: Prefixes of ISO timestamps ("2026-11-28", "2026-11-28T10"); the first is
             inclusive, the second is not.
@@ -394,6 +405,7 @@ def _read_summary(run: RunDirectory, name: str) -> RunSummary:
             seed=0,
             nodes=0,
             faults=(),
+            injected_faults=(),
             system="",
             bug="",
             simulated=False,
@@ -412,6 +424,7 @@ def _read_summary(run: RunDirectory, name: str) -> RunSummary:
         seed=options.seed,
         nodes=options.nodes,
         faults=options.faults,
+        injected_faults=injected_faults(run),
         system=options.system,
         bug=options.bug or "",
         simulated=record.is_simulated,
@@ -447,7 +460,7 @@ def _to_sql(value: object) -> object:
 
 def _from_row(row: Iterable[object]) -> RunSummary:
     values = dict(zip(_COLUMNS, row, strict=True))
-    for column in ("faults", "found"):
+    for column in ("faults", "injected_faults", "found"):
         values[column] = tuple(filter(None, str(values[column]).split("\n")))
     values["simulated"] = bool(values["simulated"])
     return RunSummary(**values)  # type: ignore[arg-type]  # We stored these types ourselves.
@@ -520,14 +533,29 @@ def _bug_condition(bug: str) -> _Condition:
 
 def _fault_condition(fault: str) -> _Condition:
     if fault == "none":
-        return _Condition("faults = ?", (str(_to_sql(())),))
+        return _Condition("injected_faults = ?", (str(_to_sql(())),))
 
-    # A kind also finds its variants.  A variant also finds its kind, if the kind includes it.
-    names = [fault, *variants_of(fault)]
-    if is_usual_variant(fault):
-        names.append(without_variant(fault))
-    any_of = " or ".join(["instr(faults, ?)"] * len(names))
-    return _Condition(f"({any_of})", tuple(str(_to_sql((name,))) for name in names))
+    stock = templates_of(fault, SAMPLE_NODES, FAULT_KINDS) if fault in FAULT_KINDS else ()
+    journal_names = names_in(stock)
+    is_variant = fault != without_variant(fault)
+    if not is_variant or not journal_names or fault in journal_names:
+        # A kind also finds its variants.
+        any_of = "(instr(injected_faults, ?) or instr(injected_faults, ?))"
+        return _Condition(any_of, (f"\n{fault}\n", f"\n{fault}:"))
+
+    # A journal calls the faults of "kill:rolling" just "kill", so only the options tell the two
+    # apart.  They may also request a variant through its kind, as "kill" does "kill:once".
+    requested_as = [fault, without_variant(fault)] if is_usual_variant(fault) else [fault]
+    requested = _has_any("faults", requested_as)
+    injected = _has_any("injected_faults", journal_names)
+    had_it = _has_any("injected_faults", [fault])
+    sql = f"({requested.sql} and {injected.sql} or {had_it.sql})"
+    return _Condition(sql, (*requested.values, *injected.values, *had_it.values))
+
+
+def _has_any(column: str, elements: Sequence[str]) -> _Condition:
+    any_of = " or ".join([f"instr({column}, ?)"] * len(elements))
+    return _Condition(f"({any_of})", tuple(str(_to_sql((element,))) for element in elements))
 
 
 def _text_condition(text: str) -> _Condition:

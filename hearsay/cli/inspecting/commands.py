@@ -327,7 +327,7 @@ WorkloadFilter = Annotated[
 FaultFilter = Annotated[
     str | None,
     typer.Option(
-        help="List only runs with this kind of fault, or 'none'.",
+        help="List only runs that had this kind of fault, or 'none'.",
         autocompletion=complete_faults,
         metavar="KIND",
         rich_help_panel=SELECTING,

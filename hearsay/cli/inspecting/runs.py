@@ -265,7 +265,7 @@ def _config_cells(run: RunSummary) -> tuple[str, ...]:
         system,
         run.workload,
         str(run.nodes),
-        _faults(run.faults),
+        _faults(run.injected_faults),
         *([run.bug] if run.bug else []),
     )
 
@@ -285,6 +285,7 @@ def _to_json(store: Path, run: RunSummary) -> dict[str, object]:
         "workload": run.workload,
         "nodes": run.nodes,
         "faults": list(run.faults),
+        "injected_faults": list(run.injected_faults),
         "bug": run.bug or None,
         "simulated": run.simulated,
         "campaign": run.campaign or None,

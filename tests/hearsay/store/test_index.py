@@ -4,14 +4,18 @@ from __future__ import annotations
 
 import os
 import shutil
+from collections.abc import Sequence
 from contextlib import closing
 from pathlib import Path
 
 import pytest
 from msgspec.structs import replace
 
+from hearsay.base.units import Nanos
 from hearsay.checker.verdicts.causes import Cause
 from hearsay.checker.verdicts.verdict import Anomaly, Inconclusive, Invalid, Verdict
+from hearsay.histories.cluster.event import FaultBegan, Note
+from hearsay.histories.journal.journal import JournalWriter
 from hearsay.options.options import RunOptions
 from hearsay.store.index import FILE_NAME, RunFilter, RunIndex, RunSummary
 from hearsay.store.store import RunDirectory, RunStore
@@ -26,11 +30,21 @@ INVALID = Invalid(
 
 
 def stored(
-    root: Path, options: RunOptions, verdict: Verdict | None, started: str = "2026-01-02T03:04:05Z"
+    root: Path,
+    options: RunOptions,
+    verdict: Verdict | None,
+    started: str = "2026-01-02T03:04:05Z",
+    injected: Sequence[str] = (),
 ) -> RunDirectory:
     campaign = "nightly/1" if options.seed == 3 else ""
     changed = replace(record(), options=options, command=options.command(), started=started)
     run = RunStore(root).create(replace(changed, campaign=campaign))
+    if injected:
+        with JournalWriter(run.journal) as journal:
+            journal.write(Note(time=Nanos(0), text='{"event":"fault_began","kind":"clock"}'))
+            for number, kind in enumerate(injected):
+                began = FaultBegan(time=Nanos(0), fault=number, kind=kind, nodes=(), detail="")
+                journal.write(began)
     if verdict is not None:
         run_check(root, run, verdict)
     return run
@@ -44,14 +58,20 @@ def run_check(root: Path, run: RunDirectory, verdict: Verdict) -> None:
 @pytest.fixture
 def store(tmp_path: Path) -> Path:
     root = tmp_path / "runs"
-    stored(root, RunOptions(seed=1), valid("4 keys"), "2026-01-01T00:00:00Z")
-    stored(root, RunOptions(seed=2, bug="stale-read", faults=("kill",)), INVALID)
+    stored(root, RunOptions(seed=1), valid("4 keys"), "2026-01-01T00:00:00Z", ["pause"])
+    stored(root, RunOptions(seed=2, bug="stale-read", faults=("kill",)), INVALID, injected=["kill"])
     stored(
         root,
         RunOptions(seed=3, workload="set", faults=()),
         Inconclusive(Cause.TIME_LIMIT, "60 s"),
     )
-    stored(root, RunOptions(seed=4, workload="set", faults=("disk",)), None, "2026-03-01T10:00:00Z")
+    stored(
+        root,
+        RunOptions(seed=4, workload="set", faults=("disk",)),
+        None,
+        "2026-03-01T10:00:00Z",
+        ["disk:slow"],
+    )
     return root
 
 
@@ -67,7 +87,12 @@ def seeds(root: Path, which: RunFilter) -> list[int]:
         (RunFilter(verdict="invalid"), [2]),
         (RunFilter(verdict="not checked"), [4]),
         (RunFilter(workload="set"), [3, 4]),
-        (RunFilter(fault="kill"), [1, 2]),
+        (RunFilter(fault="kill"), [2]),
+        (RunFilter(fault="kill:once"), [2]),
+        (RunFilter(fault="pause"), [1]),
+        (RunFilter(fault="clock"), []),
+        (RunFilter(fault="disk"), [4]),
+        (RunFilter(fault="disk:full"), []),
         (RunFilter(fault="none"), [3]),
         (RunFilter(fault="kil"), []),
         (RunFilter(fault="disk:slow"), [4]),
@@ -122,6 +147,7 @@ def test_a_row_says_what_the_files_say(store: Path) -> None:
         seed=2,
         nodes=3,
         faults=("kill",),
+        injected_faults=("kill",),
         system="gossip-raft",
         bug="stale-read",
         simulated=False,

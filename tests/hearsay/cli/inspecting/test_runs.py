@@ -21,7 +21,7 @@ from tests.hearsay.store.test_index import INVALID, stored
 def store(tmp_path: Path) -> Path:
     root = tmp_path / "runs"
     stored(root, RunOptions(seed=1), valid(), "2026-01-01T00:00:00Z")
-    stored(root, RunOptions(seed=2, bug="stale-read", faults=("kill",)), INVALID)
+    stored(root, RunOptions(seed=2, bug="stale-read", faults=("kill",)), INVALID, injected=["kill"])
     stored(root, RunOptions(seed=3, workload="set"), None, "2026-02-01T00:00:00Z")
     return root
 
