@@ -29,6 +29,15 @@ class Narrative:
     lines: tuple[LogLine, ...]
 
 
+@dataclass(frozen=True, slots=True)
+class Link:
+    """A link to a related page: what that is ("Campaign"), its name, and its address."""
+
+    title: str
+    name: str
+    href: str
+
+
 @dataclass(frozen=True, slots=True, kw_only=True)
 class ReportData:
     """Everything that the report of one run shows.
@@ -52,6 +61,7 @@ class ReportData:
         messages: Messages between clients and nodes, at least those around the violations.
         routes: Maps an operation's index to a text that says which nodes it was sent to and which
             one answered, where that is known.
+        links: The pages of related runs, and of the campaign.
         is_timed: True if times are nanoseconds. Otherwise they only number the events in order.
     """
 
@@ -73,6 +83,7 @@ class ReportData:
     metrics: Mapping[str, Metric] = field(default_factory=dict)
     messages: Messages = NO_MESSAGES
     routes: Mapping[int, str] = field(default_factory=dict)
+    links: Sequence[Link] = ()
     is_timed: bool = True
 
 

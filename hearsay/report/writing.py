@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import errno
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, replace
 from functools import partial
 from typing import Final
@@ -31,7 +31,8 @@ from hearsay.histories.journal.journal import read_observations, read_polls
 from hearsay.histories.text.formatting import format_seconds
 from hearsay.options.options import format_options
 from hearsay.report.cluster_timeline import build_timeline
-from hearsay.report.data import Narrative, ReportData, span_of
+from hearsay.report.data import Link, Narrative, ReportData, span_of
+from hearsay.report.html.links import served_links, stored_links
 from hearsay.report.html.page import render
 from hearsay.report.logs.narrative import narrative_between, narrative_of, without_traffic
 from hearsay.report.logs.node_logs import NodeLogs
@@ -81,7 +82,7 @@ def store_verdict(store: RunStore, run: RunDirectory, analysis: Analysis) -> Sto
     save_error = _save(store, run, analysis)
     report_error = ""
     try:
-        page = _render_page(run, analysis, messages, routes)
+        page = _render_page(run, analysis, messages, routes, stored_links(run))
         with wrap_os_errors(run.report, ReportError):
             write_atomically(run.report, page.encode("utf-8", "xmlcharrefreplace"))
     except ReportError as error:
@@ -90,9 +91,9 @@ def store_verdict(store: RunStore, run: RunDirectory, analysis: Analysis) -> Sto
 
 
 def render_run(run: RunDirectory, analysis: Analysis) -> str:
-    """Return the report that ``store_verdict`` would write; raise ``ReportError`` if that fails."""
+    """Return the report that ``hearsay serve`` shows; raise ``ReportError`` if that fails."""
     analysis, messages, routes = _inspect(run, analysis)
-    return _render_page(run, analysis, messages, routes)
+    return _render_page(run, analysis, messages, routes, served_links(run))
 
 
 def _inspect(run: RunDirectory, analysis: Analysis) -> tuple[Analysis, Messages, Mapping[int, str]]:
@@ -160,7 +161,11 @@ def _with_diagnoses(analysis: Analysis) -> Analysis:
 
 
 def _render_page(
-    run: RunDirectory, analysis: Analysis, messages: Messages, routes: Mapping[int, str]
+    run: RunDirectory,
+    analysis: Analysis,
+    messages: Messages,
+    routes: Mapping[int, str],
+    links: Sequence[Link],
 ) -> str:
     """Return the text of ``report.html``.
 
@@ -210,6 +215,7 @@ def _render_page(
             metrics=analysis.metrics,
             messages=messages,
             routes=routes,
+            links=links,
         )
     )
 

@@ -29,7 +29,8 @@ class RunRecord(Struct, frozen=True, kw_only=True):
 
     Attributes:
         command: The command that repeats the run.
-        arguments: The command-line arguments with which the run was originally started.
+        arguments: The command-line arguments with which the run was originally started.  Those of a
+            shrunk run are "shrink" and the name of its original (see ``relatives.py``).
         clock_origin_ns: The reading of the machine's monotonic clock at time 0 of the journal;
             times in traces use that clock.
         world: The settings of the simulation, which only the simulator reads; ``None`` for a

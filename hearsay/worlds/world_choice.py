@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
+from contextlib import suppress
 from functools import cache
 from typing import Any
 
@@ -10,7 +11,9 @@ from hearsay.base.errors import BadInput
 from hearsay.options.options import RunOptions
 from hearsay.options.system_table import BUILT_IN
 from hearsay.planning.system_file import load_system
+from hearsay.report.html.links import update_links
 from hearsay.store.record import RunRecord
+from hearsay.store.relatives import record_original
 from hearsay.store.store import RunDirectory, RunStore
 from hearsay.worlds.live.world import LIVE
 from hearsay.worlds.world import Bug, ShrinkOptions, Shrunk, Simulated, World
@@ -45,6 +48,18 @@ def shrinks_in_simulator(options: RunOptions) -> bool:
 
 
 def shrink(store: RunStore, run: RunDirectory, options: ShrinkOptions) -> Shrunk:
+    """Simplify ``run``, and let its report and that of the result link to each other."""
+    shrunk = _simplify(store, run, options)
+    if shrunk.run is not None and (result := shrunk.run.directory) is not None:
+        # The original may be a read-only download.  The result counts even without links.
+        with suppress(OSError, BadInput):
+            record_original(result, run)
+            update_links(result)
+            update_links(run, [result])
+    return shrunk
+
+
+def _simplify(store: RunStore, run: RunDirectory, options: ShrinkOptions) -> Shrunk:
     """Simplify ``run`` in a simulator if there is one and it can, and else in its own world."""
     record = run.read_record()
     if (world := world_of(record)) is LIVE and shrinks_in_simulator(record.options):

@@ -113,7 +113,7 @@ class _Site:
             summary = read_summary(file.parent)
         except BadInput as error:
             raise HTTPException(404, f"The summary of {name} cannot be read: {error}") from error
-        return _standalone_page(render_campaign_page(summary))
+        return _standalone_page(render_campaign_page(summary, is_served=True))
 
     def campaigns(self, _: Request) -> Response:
         found = sorted(self._root.glob(f"{CAMPAIGNS}/*/*/campaign.json"), reverse=True)

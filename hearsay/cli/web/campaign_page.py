@@ -29,10 +29,12 @@ _VERDICT_LABELS: Final = {
 }
 
 
-def render_campaign_page(summary: Summary) -> str:
+def render_campaign_page(summary: Summary, *, is_served: bool = False) -> str:
+    """Return the page; if it ``is_served``, it also links to the lists of ``hearsay serve``."""
     return render(
         "summary.html",
         summary=summary,
+        is_served=is_served,
         wording=wording,  # The template calls the functions of this module by name.
         cells=[cell for cell in summary.table if cell.done],
         verdicts=[

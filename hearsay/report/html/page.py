@@ -26,6 +26,7 @@ from hearsay.report.html.anomalies import (
     elements_by_op,
     evidence_of,
 )
+from hearsay.report.html.links import links_element
 from hearsay.report.html.measurements import FaultEffect, effect_of, summary_rows
 from hearsay.report.html.operations import operations_payload
 from hearsay.report.html.payload import (
@@ -105,6 +106,7 @@ def _render(report: ReportData) -> str:
         .get_template("report.html")
         .render(
             report=report,
+            links=links_element(report.links),
             overall=verdict_name(report.verdict),
             headline=headline(report),
             failure=failure_of(report.verdict) if isinstance(report.verdict, Invalid) else None,

@@ -254,7 +254,7 @@ def test_campaigns_are_listed_and_their_pages_are_built_anew(client: Client, sto
     assert client.get(url).status_code == 404
     made = summary(task_result(0))
     (folder / "summary.json").write_bytes(msgspec.json.encode(made))
-    assert client.get(url).text == render_campaign_page(made)
+    assert client.get(url).text == render_campaign_page(made, is_served=True)
 
 
 def test_a_store_without_runs_says_how_to_make_one(tmp_path: Path) -> None:
