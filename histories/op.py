@@ -26,9 +26,10 @@ class Op(Struct, frozen=True, kw_only=True, gc=False):
     3. A process has at most one op in flight.
     4. ``index`` is the position in invocation order, counted from 0.
 
-    ``node`` is the node that was asked last, or "" if that is unknown. ``final`` is true if
-    another tool's file marks the call as a final read. ``extra`` has the other fields that such a
-    file has for the call, as a text such as "txn-id=17"; it is shown, but never checked.
+    ``node`` is the node that answered or, if none did, the node that was asked last; it is "" if
+    that is unknown. ``final`` is true if another tool's file marks the call as a final read.
+    ``extra`` has the other fields that such a file has for the call, as a text such as "txn-id=17";
+    it is shown, but never checked.
 
     In other tools' files a process may go on after a time-out. The timed-out call may still act at
     any later time, so it gets a process of its own, and ``left_by`` names the process that made it.

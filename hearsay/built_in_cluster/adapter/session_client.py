@@ -38,8 +38,8 @@ class SessionClient:
     asks for a level weaker than linearizable.  A ``gateway`` gets the calls that it has routes for.
 
     Attributes:
-        asked: The node to which the last call finally went; "" if that is unknown, as it is for a
-            call through the gateway.
+        asked: The node that answered the last call or, if none did, the node that was tried last.
+            It is "" if that is unknown, as it is for a call through the gateway's HTTP.
     """
 
     def __init__(
@@ -56,15 +56,20 @@ class SessionClient:
         self.asked = ""
 
     async def call(self, call: Call) -> Outcome:
+        self.asked = ""  # The driver may give up on this call, and then looks here.
         if self._gateway is not None and self._gateway.has_route(call):
-            self.asked = ""
             return await self._gateway.call(call)
         # Only a "mixed" read has a later request, whose answer replaces that of the first.
         first, *later = requests_of(call, self._workload, self._reads)
         result = await self._session.call(first)
         while later and isinstance(result, CallAnswered):
             result = await self._session.call(later.pop(0))
-        self.asked = self._session.last_target or ""
+
+        # A client that waits for a paused n0 tries n1, too.  Then n0 wakes up, and answers first.
+        if isinstance(result, CallAnswered):
+            self.asked = result.node
+        else:
+            self.asked = self._session.last_target or ""
         return outcome_of(call, result)
 
     async def close(self) -> None:

@@ -40,7 +40,7 @@ from hearsay.driver.effects import (
 )
 from hearsay.driver.faults.nemesis_runner import NemesisRunner
 from hearsay.histories.calls.call import Call, Indeterminate
-from hearsay.histories.cluster.event import Event, JournalHeader
+from hearsay.histories.cluster.event import Completed, Event, JournalHeader
 from hearsay.histories.cluster.roles import Roles
 from hearsay.histories.cluster.trace import NodeEvent
 from hearsay.histories.op import ProcessId
@@ -102,6 +102,7 @@ class SimulatedExecutor:
         self._reads = reads
         self._clients: dict[ProcessId, SessionClient] = {}
         self._calls: dict[ProcessId, asyncio.Task[None]] = {}
+        self._answering_nodes: dict[ProcessId, str] = {}
         self._nemesis = NemesisRunner(
             spawn=spawn,
             driver=driver,
@@ -160,7 +161,7 @@ class SimulatedExecutor:
         for effect in effects:
             match effect:
                 case WriteEvent(event=event):
-                    self.events.append(event)
+                    self._write_event(event)
                 case Dispatch(process=process, call=call):
                     self._on_clients_loop(self._dispatch, process, call)
                 case WaitUntil(time=time):
@@ -181,6 +182,16 @@ class SimulatedExecutor:
                 case _:
                     assert_never(effect)
 
+    def _write_event(self, event: Event) -> None:
+        # Only the journal gets the node that answered.  The driver goes by the node that a process
+        # contacts, so that its choices do not depend on redirects.
+        # After a quiet period, a check demands a final read at each node that the journal names,
+        # although a former leader answers none.  So such a run names no node.
+        if type(event) is Completed and not self._workload.quiet_s:
+            node = self._answering_nodes.pop(event.process, "")
+            event = msgspec.structs.replace(event, node=node)
+        self.events.append(event)
+
     # --- calls -----------------------------------------------------------------------
 
     def _open_client(self, process: ProcessId, contact: int) -> None:
@@ -193,13 +204,15 @@ class SimulatedExecutor:
         self._calls[process] = spawn(self._call(process, call))
 
     async def _call(self, process: ProcessId, call: Call) -> None:
+        client = self._clients[process]
         try:
-            outcome = await self._clients[process].call(call)
+            outcome = await client.call(call)
         except BadInput:
             raise
         except Exception as error:  # noqa: BLE001  The call may have been executed all the same.
             outcome = Indeterminate(f"{type(error).__name__}: {error}")
         if self._calls.pop(process, None) is not None:
+            self._answering_nodes[process] = client.asked
             self._execute_and_poll(self._driver.record_completion(process, outcome, self._now))
 
     def _close_client(self, process: ProcessId, call: asyncio.Task[None] | None) -> None:

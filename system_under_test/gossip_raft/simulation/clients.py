@@ -188,7 +188,7 @@ class SimulatedClient:
 
     @property
     def last_target(self) -> None:
-        """Return ``None``.  Live clients record which node got a call; here a replay shows that."""
+        """Return ``None``: for a call without an answer, a replay shows all nodes that got it."""
 
     async def call(self, request: Request) -> CallOutcome:
         if not isinstance(request, Execute):
@@ -200,7 +200,7 @@ class SimulatedClient:
         # Send the padding as a last command, and hide its result from the caller.
         outcome = await self._send(Execute((*request.commands, padding)))
         if isinstance(outcome, CallAnswered) and isinstance(reply := outcome.reply, Results):
-            return CallAnswered(Results(reply.position, reply.results[:-1]))
+            return CallAnswered(Results(reply.position, reply.results[:-1]), outcome.node)
         return outcome
 
     async def _send(self, request: Request) -> CallOutcome:

@@ -226,7 +226,8 @@ def test_a_late_answer_to_an_earlier_transmission_ends_the_operation() -> None:
     client.begin(WRITE)
     client.wake()
     client.reply(client.sent[0], RESULTS)
-    assert client.ending == CallAnswered(RESULTS)
+    assert client.targets() == ["n0", "n1"]
+    assert client.ending == CallAnswered(RESULTS, "n0")
 
 
 def test_all_transmissions_share_the_sequence_and_none_the_request() -> None:
@@ -281,7 +282,7 @@ def test_replies_to_an_earlier_operation_are_ignored() -> None:
     client.obey(client.session.on_connection_lost(client.sent[0].request, client.now))
     assert client.ending is None
     client.reply(client.sent[1], VALUES)
-    assert client.ending == CallAnswered(VALUES)
+    assert client.ending == CallAnswered(VALUES, client.sent[-1].target)
 
 
 def test_a_node_that_there_is_no_time_to_ask_is_not_blamed() -> None:
@@ -367,7 +368,7 @@ def test_without_retries_what_was_refused_is_asked_elsewhere() -> None:
     client.notify(Undelivered.NEVER_LEFT)
     client.notify(RESULTS)
     assert client.targets() == ["n0", "n2", "n0"]
-    assert client.ending == CallAnswered(RESULTS)
+    assert client.ending == CallAnswered(RESULTS, client.sent[-1].target)
 
 
 def test_without_retries_an_answer_counts_until_the_deadline() -> None:
@@ -375,7 +376,7 @@ def test_without_retries_an_answer_counts_until_the_deadline() -> None:
     client.begin(WRITE)
     client.now = Nanos(499)
     client.notify(RESULTS)
-    assert client.ending == CallAnswered(RESULTS)
+    assert client.ending == CallAnswered(RESULTS, client.sent[-1].target)
 
 
 def test_a_client_that_roams_begins_at_the_next_node_each_time() -> None:
@@ -393,7 +394,7 @@ def test_a_log_is_read_from_whoever_is_asked() -> None:
     client.notify(VALUES)
     assert client.ending is None, "that is no answer to the question"
     client.notify(page)
-    assert client.ending == CallAnswered(page)
+    assert client.ending == CallAnswered(page, client.sent[-1].target)
     assert client.targets() == ["n0"]
 
 

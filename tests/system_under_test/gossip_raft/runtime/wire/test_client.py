@@ -115,7 +115,7 @@ async def test_an_answer_ends_the_call() -> None:
     async with FakeNode(RESULTS).serving() as node:
         client = client_of(node.address, TIMEOUT)
         for _ in range(2):
-            assert await client.call(WRITE) == CallAnswered(RESULTS)
+            assert await client.call(WRITE) == CallAnswered(RESULTS, N0)
         sessions = [
             m.body.session.sequence for m in node.requests if isinstance(m.body, PutEntries)
         ]
@@ -256,8 +256,9 @@ async def test_an_acknowledgement_answers_a_write(
         assert requested.acknowledge_to == "127.0.0.1:1"
 
         stale = replace(requested.session, sequence=99)
-        runner.on_ack(AckEntries(stale, RESULTS))
-        runner.on_ack(AckEntries(requested.session, answer))
-        assert isinstance(await call, ending)
-        runner.on_ack(AckEntries(requested.session, answer))
+        runner.on_ack(AckEntries(stale, RESULTS), "n1")
+        runner.on_ack(AckEntries(requested.session, answer), "n2")
+        assert isinstance(outcome := await call, ending)
+        assert not isinstance(outcome, CallAnswered) or outcome.node == "n2"
+        runner.on_ack(AckEntries(requested.session, answer), "n2")
         await connections.close()

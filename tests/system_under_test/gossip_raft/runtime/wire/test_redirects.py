@@ -70,5 +70,5 @@ async def test_a_client_spares_the_follower(monkeypatch: pytest.MonkeyPatch) -> 
         client = GrpcClient(ClientId("c"), connections, N0, TIMEOUT, redirects=RedirectCache())
         endings = [await client.call(WRITE) for _ in range(3)]
         await client.close()
-    assert endings == [CallAnswered(RESULTS)] * 3
+    assert endings == [CallAnswered(RESULTS, "n1")] * 3
     assert (len(follower.requests), len(leader.requests)) == (1, 3)
