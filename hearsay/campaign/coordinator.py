@@ -19,6 +19,7 @@ import msgspec
 
 from hearsay.base.errors import BadInput, EnvironmentFailure
 from hearsay.base.wall_clock import RunClock, monotonic_seconds
+from hearsay.campaign import kept_runs
 from hearsay.campaign.code_changes.line_tracker import LineTracker
 from hearsay.campaign.ending.deadline import EndDeadline
 from hearsay.campaign.ending.reserve import full_disk_error
@@ -27,7 +28,6 @@ from hearsay.campaign.estimates import Estimates
 from hearsay.campaign.failures.groups import Group, group_findings
 from hearsay.campaign.planner import Planner
 from hearsay.campaign.records import (
-    KNOWN,
     CampaignDirectory,
     CampaignRecord,
     CanaryResult,
@@ -51,11 +51,8 @@ from hearsay.store.store import RunDirectory, RunStore
 
 CHECKING_PHASE: Final = "checking the runs that were under way"
 
-# These numbers are guesses.
 OVERRUN_FACTOR: Final = 1.05
-"""At this multiple of the time limit, shrinking and repeating failed runs is given up."""
-KNOWN_RUNS_KEPT_MAX: Final = 3
-"""Only this many runs with the same known failures stay in the store; there may be hundreds."""
+"""At this multiple of the time limit, shrinking and repeating failed runs is given up; a guess."""
 
 
 class _OutOfTime(Exception):
@@ -383,7 +380,9 @@ class Coordinator:
 
     def _record_run(self, result: TaskResult) -> None:
         run = result.run or result.logs
-        is_redundant = self._is_redundant_known(result)
+        is_redundant = self.spec.keep != "all" and kept_runs.is_redundant(
+            result, self.results.by_task.values(), self.tasks
+        )
         result = msgspec.structs.replace(
             result, at=round(self.elapsed_s, 1), run="" if is_redundant else result.run
         )
@@ -423,13 +422,6 @@ class Coordinator:
             raise CannotRun(result)
         if task.is_startup_check:
             self._admitted = self._admit_tasks()  # Those that had to wait for it come first.
-
-    def _is_redundant_known(self, new: TaskResult) -> bool:
-        """Return whether ``new`` shows only known failures, of which enough runs are kept."""
-        if new.verdict != KNOWN or self.spec.keep == "all":
-            return False
-        alike = sum(result.known == new.known for result in self.results.by_task.values())
-        return alike >= KNOWN_RUNS_KEPT_MAX
 
     def _learn_from(self, result: TaskResult) -> None:
         task = self.tasks[result.task]

@@ -124,7 +124,8 @@ class Spec(Struct, frozen=True, kw_only=True, forbid_unknown_fields=True):
         known: The file that lists known failures.
         canary: A bug to plant in one extra run, as a self-test of the checkers; or "none". By
             default, only the built-in cluster has one.
-        keep: Which runs are kept on disk.
+        keep: Which runs are kept on disk. "failures" keeps those that are not valid, but only three
+            alike if they show a known failure or a fault without effect.
         fail_fast: Stop at the first violation, and shrink it even if that exceeds the budget.
         no_effect_percent: The campaign is inconclusive if no fault took effect in more than this
             percentage of its runs.

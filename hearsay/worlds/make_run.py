@@ -32,7 +32,7 @@ def make_run[P: Plan](
     """Execute ``plan`` in ``world``, keep the run in ``store``, and check it from its files.
 
     Args:
-        keep_valid: If false, a valid run leaves no files.
+        keep_valid: If false, a run leaves no files if it ``is_unremarkable``.
         campaign: The campaign that the run belongs to.
 
     Raises:
@@ -97,11 +97,17 @@ def make_run[P: Plan](
     )
     watcher.on_result(result)
 
-    is_valid = bool(result)
-    if is_valid and not keep_valid and run is not None:
+    if is_unremarkable(result) and not keep_valid and run is not None:
         store.delete(run)
         return replace(result, directory=None, report=None)
     return result
+
+
+def is_unremarkable(result: RunResult) -> bool:
+    """Return whether the run is valid, and shows nothing that a campaign may complain about."""
+    # A run with kills is valid although its nodes have evaded the proxies.  But the campaign then
+    # gives up on partitions, and is inconclusive because of this run.
+    return bool(result) and not (result.impact and result.impact.bypassed)
 
 
 def _if_valid_in_memory(plan: Plan, execution: Execution, seconds: float) -> RunResult | None:

@@ -74,7 +74,10 @@ def inconclusive_reasons(
     yield from _missing_failovers(record.choices, tasks, results)
 
     wasted = _count_wasted_runs(record.choices, tasks, results)
-    gaps = [*_coverage_gaps(table, record.spec.no_effect_percent, wasted)]
+    gaps = [
+        *_too_many_misses(table, record.spec.no_effect_percent, tasks, results),
+        *_coverage_gaps(table, wasted),
+    ]
     has_overloaded = any(result.is_overloaded for result in results.by_task.values())
     if has_overloaded and not _has_live_verdict(tasks, results):
         gaps.insert(0, "the campaign overloaded the system; give it more time, or a low --rate")
@@ -99,7 +102,7 @@ def _count_wasted_runs(
     wasted = 0
     for result in results.by_task.values():
         task = tasks[result.task]
-        impact = result.impact or Impact()
+        impact = _impact_of(result)
         had_useless_faults = result.verdict == NO_EFFECT and is_wasted(task, choices, impact)
         had_too_high_rate = result.is_overloaded and bool(task.options.faults)
         if had_useless_faults or had_too_high_rate:
@@ -165,7 +168,21 @@ def _untested_systems(
 
 
 def _total_impact(runs: Iterable[tuple[Task, TaskResult]]) -> Impact:
-    return sum((result.impact or Impact() for _, result in runs), Impact())
+    return sum((_impact_of(result) for _, result in runs), Impact())
+
+
+def _impact_of(result: TaskResult) -> Impact:
+    return result.impact or Impact()
+
+
+def _example(results: Iterable[TaskResult]) -> str:
+    """Return the end of a reason, which names the first kept run of ``results``; "" if none is."""
+    return next((f"; see the run {result.run}" for result in results if result.run), "")
+
+
+def _has_missed_with(kind: str, result: TaskResult) -> bool:
+    missed = _impact_of(result).ineffective
+    return kind in missed or kind in map(without_variant, missed)
 
 
 def _unreachable_resources(
@@ -187,6 +204,9 @@ def _unreachable_resources(
             if resource in map(resource_of, kinds):
                 headline = f"faults could not reach the {resource.value}"
                 detail = f"{headline} of {system}: {reason}"
+                detail += _example(
+                    result for _, result in runs if resource in _impact_of(result).bypassed
+                )
                 yield InconclusiveReason(Cause.LITTLE_TESTED, detail, headline=headline)
 
 
@@ -208,6 +228,7 @@ def _inapplicable_requests(
                 continue  # That has a reason of its own.
             headline = f"{kind} faults cannot apply"
             detail = f"{headline} to {system}, because {reason}"
+            detail += _example(result for _, result in runs if _has_missed_with(kind, result))
             yield InconclusiveReason(Cause.LITTLE_TESTED, detail, headline=headline)
 
 
@@ -234,23 +255,35 @@ def _futile_kinds(tasks: Sequence[Task], results: CampaignResults) -> Iterator[I
                     f"none of {count} {kind} faults reached {system}; 'hearsay run --faults {kind}'"
                     " says why; if they cannot apply, leave them out with Campaign(tolerates=...)"
                 )
+                detail += _example(result for _, result in runs if _has_missed_with(kind, result))
                 yield InconclusiveReason(Cause.LITTLE_TESTED, detail, headline=headline)
 
 
-def _coverage_gaps(
-    table: Sequence[SummaryRow], no_effect_percent: float, wasted: int
+def _too_many_misses(
+    table: Sequence[SummaryRow],
+    no_effect_percent: float,
+    tasks: Sequence[Task],
+    results: CampaignResults,
 ) -> Iterator[str]:
-    """Say in which ways the runs have tested too little.
+    """Say in which worlds too many runs had no fault with an effect."""
+    for mode, counts in counts_by_mode(row for row in table if not row.is_random).items():
+        if 100 * counts[NO_EFFECT] > no_effect_percent * counts.total():
+            example = _example(
+                result
+                for result in results.by_task.values()
+                if result.verdict == NO_EFFECT and tasks[result.task].live == (mode == "live")
+            )
+            yield (
+                f"no fault took effect in {format_count(counts[NO_EFFECT], 'run')}, which is"
+                f" more than the permitted {no_effect_percent:g}% of the {mode} runs{example}"
+            )
+
+
+def _coverage_gaps(table: Sequence[SummaryRow], wasted: int) -> Iterator[str]:
+    """Say in which other ways the runs have tested too little.
 
     Live runs count separately; otherwise the many simulated runs would hide the few live ones.
     """
-    for mode, counts in counts_by_mode(row for row in table if not row.is_random).items():
-        if 100 * counts[NO_EFFECT] > no_effect_percent * counts.total():
-            yield (
-                f"no fault took effect in {format_count(counts[NO_EFFECT], 'run')}, which is"
-                f" more than the permitted {no_effect_percent:g}% of the {mode} runs"
-            )
-
     for mode, counts in counts_by_mode(table).items():
         if not counts.total():
             yield f"no {mode} run was made"
@@ -286,6 +319,11 @@ def _missed_goals(tasks: Sequence[Task], results: CampaignResults) -> Iterator[I
         else:
             advice = "'hearsay run' explains why a fault has no effect"
         detail = f"{headline} in {system}; {advice}"
+        detail += _example(
+            result
+            for result in results.by_task.values()
+            if goal in result.goals and tasks[result.task].options.system == system
+        )
         yield InconclusiveReason(Cause.LITTLE_TESTED, detail, headline=headline)
 
 

@@ -12,10 +12,10 @@ import pytest
 from msgspec.structs import replace
 
 from hearsay.campaign.coordinator import (
-    KNOWN_RUNS_KEPT_MAX,
     Coordinator,
 )
 from hearsay.campaign.ending.reserve import Reserve
+from hearsay.campaign.kept_runs import ALIKE_RUNS_KEPT_MAX
 from hearsay.campaign.opening import open_campaign
 from hearsay.campaign.records import (
     TOLERATED,
@@ -247,7 +247,7 @@ def test_the_shortest_campaign_still_injects_faults(file: Path) -> None:
     assert planned_tasks(coordinator.tasks, coordinator.results) == [made]
 
 
-@pytest.mark.parametrize(("keep", "kept"), [("failures", KNOWN_RUNS_KEPT_MAX + 1), ("all", 10)])
+@pytest.mark.parametrize(("keep", "kept"), [("failures", ALIKE_RUNS_KEPT_MAX + 1), ("all", 10)])
 def test_few_runs_of_a_known_failure_are_kept(
     file: Path, monkeypatch: pytest.MonkeyPatch, keep: str, kept: int
 ) -> None:

@@ -116,6 +116,17 @@ def test_faults_may_have_no_effect_in_the_permitted_share_of_the_runs() -> None:
     ]
 
 
+def test_a_reason_names_a_kept_run_that_shows_it() -> None:
+    other = ran(typed("partition"), run="r/other")
+    deleted, kept = (
+        ran(typed("partition"), NO_EFFECT, impact=BYPASSED, run=run) for run in ("", "r/1")
+    )
+    assert reasons(other, deleted)[0].endswith("n0 called n1")
+    bypass, misses, *_ = reasons(other, deleted, kept)
+    assert bypass.endswith("n0 called n1; see the run r/1")
+    assert misses.endswith("of the live runs; see the run r/1")
+
+
 @pytest.mark.parametrize("verdict", ["valid", "invalid", KNOWN])
 def test_half_of_the_runs_may_test_too_little(verdict: str) -> None:
     conclusive, tolerated = ran(live(), verdict), ran(live(), TOLERATED)
