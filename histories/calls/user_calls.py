@@ -41,21 +41,43 @@ def restore_calls(history: History, *sources: object) -> History:
     if not any(type(op.call) is StoredCall for op in history.ops):
         return history
 
-    # Only the stock calls are structs. The users' classes that ``sources`` can see come first.
-    known = [kind for kind in call_classes_visible_to(sources) if not issubclass(kind, Struct)]
-    known += user_call_classes()
-    classes: dict[tuple[str, ...], type[Call] | None] = {}
+    restorer = CallRestorer(*sources)
     ops = list(history.ops)
     for at, op in enumerate(ops):
-        if isinstance(stored := op.call, StoredCall):
-            shape = (stored.f, *stored.fields)
-            if shape not in classes:
-                classes[shape] = next((kind for kind in known if _matches(kind, stored)), None)
+        if isinstance(op.call, StoredCall):
             try:
-                ops[at] = replace_fields(op, call=_restore(stored, classes[shape]))
+                ops[at] = replace_fields(op, call=restorer.restore(op.call))
             except UnsupportedValue as error:
                 raise MalformedHistory(f"op {op.index}: {error}", op=op.index) from error
     return dataclasses.replace(history, ops=tuple(ops))
+
+
+class CallRestorer:
+    """Turns stored calls into instances of the classes that are loaded; it imports nothing.
+
+    Of several classes with one name, it takes the one that the code of ``sources`` can see.
+    """
+
+    def __init__(self, *sources: object) -> None:
+        # Only the stock calls are structs. The users' classes that ``sources`` can see come first.
+        visible = call_classes_visible_to(sources)
+        self._known = [kind for kind in visible if not issubclass(kind, Struct)]
+        self._known += user_call_classes()
+        self._classes: dict[tuple[str, ...], type[Call] | None] = {}
+
+    def restore(self, call: Call) -> Call:
+        """Return the user's own call for a ``StoredCall``, and any other call as it is.
+
+        Raises:
+            UnsupportedValue: No class has the name and the fields of the call.
+        """
+        if not isinstance(call, StoredCall):
+            return call
+        shape = (call.f, *call.fields)
+        if shape not in self._classes:
+            matching = (kind for kind in self._known if _matches(kind, call))
+            self._classes[shape] = next(matching, None)
+        return _restore(call, self._classes[shape])
 
 
 def build_call(kind: type[Call], fields: Mapping[str, Value]) -> Call:

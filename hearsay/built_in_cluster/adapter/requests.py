@@ -37,6 +37,7 @@ from hearsay.histories.calls.call import (
     Scalar,
     Scan,
     Send,
+    StockCall,
     Transfer,
     Txn,
     Value,
@@ -218,6 +219,8 @@ def outcome_of(call: Call, result: CallOutcome) -> Outcome:
     match result:
         case CallAnswered(reply=Results(position=position, results=results)):
             return _outcome_of_results(call, position, results)
+        case CallAnswered(reply=Values(values=values)) if not isinstance(call, StockCall):
+            return Ok(*values)
         case CallAnswered(reply=Values(values=values)) if isinstance(call, Read | Txn):
             return _ok(call, values)
         case CallAnswered(reply=Values(values=(current,))) if isinstance(call, Contains):
@@ -256,6 +259,10 @@ def _outcome_of_results(
             return Ok()
         case _, (core.Executed(values=values),):
             return _ok(call, values)
+        # A call that you have added may send several commands, and returns the values of all.
+        case _ if not isinstance(call, StockCall) and not refused:
+            executed = (result for result in results if isinstance(result, core.Executed))
+            return Ok(*(value for result in executed for value in result.values))
         # A write to the raw log has one command for each step, and those return no values.
         case Txn(micro=micro), _ if results == (core.APPLIED,) * len(micro):
             return _ok(call, ())

@@ -6,9 +6,12 @@ from collections.abc import Mapping, Sequence
 from types import MappingProxyType
 
 from hearsay.built_in_cluster.adapter.client_log import Attempt
-from hearsay.built_in_cluster.adapter.requests import request_of
+from hearsay.built_in_cluster.adapter.requests import UnsupportedCall, request_of
 from hearsay.built_in_cluster.diagnosis.messages import WriteId
+from hearsay.histories.calls.call import Call
+from hearsay.histories.calls.user_calls import CallRestorer
 from hearsay.histories.cluster.trace import Answered, NodeEvent
+from hearsay.histories.errors import UnsupportedValue
 from hearsay.histories.history import History
 from hearsay.options.options import RunOptions
 from hearsay.options.workload_file import client_options_of
@@ -23,12 +26,22 @@ def writes_of(history: History, workload: str) -> dict[WriteId, int]:
     """
     counts: dict[str, int] = {}
     writes: dict[WriteId, int] = {}
+    restorer = CallRestorer(request_of)
     for op in history.ops:
-        if isinstance(request_of(op.call, workload), Execute):
+        if _is_sent_as_write(op.call, workload, restorer):
             client = f"p{op.process}"
             counts[client] = counts.get(client, 0) + 1
             writes[client, counts[client]] = op.index
     return writes
+
+
+def _is_sent_as_write(call: Call, workload: str, restorer: CallRestorer) -> bool:
+    """Return whether ``call`` goes through the log, as even a transaction of reads does."""
+    try:
+        return isinstance(request_of(restorer.restore(call), workload), Execute)
+    except UnsupportedValue, UnsupportedCall:
+        # Someone added a command, made this run, and has gone back to a branch without it.
+        return not call.read_only
 
 
 def routes_from_traces(
