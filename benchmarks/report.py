@@ -1,12 +1,13 @@
-"""Measure how smoothly the report of a large run opens, pans and zooms in headless Chromium.
+"""Measure how smoothly the report of a large run opens, searches, pans and zooms in headless Chromium.
 
     python -m benchmarks.report [OPERATIONS ...]
 
 It prints, for each size, what rendering costs, how large the page is, how long it takes to open,
-and the time between frames while the view moves for 120 frames: first over the whole run, where
-every operation is visible, then over a tenth of it. Other load on the machine delays frames, so it
-also prints the CPU time that all threads of the browser use per frame. That is an upper bound for
-the time between frames on an idle machine.
+and how long the slowest of a few searches takes until it is painted. Then comes the time between
+frames while the view moves for 120 frames: first over the whole run, where every operation is
+visible, then over a tenth of it. Other load on the machine delays frames, so it also prints the
+CPU time that all threads of the browser use per frame. That is an upper bound for the time between
+frames on an idle machine.
 """
 
 from __future__ import annotations
@@ -57,6 +58,17 @@ MOVED: Final = """
 """
 
 
+SEARCHES: Final = ("17", "read", "p3 write", "")
+SEARCHED: Final = """
+(search) => new Promise((done) => {
+  const field = document.getElementById("search"), began = performance.now();
+  field.value = search;
+  field.dispatchEvent(new Event("input"));
+  requestAnimationFrame(() => setTimeout(() => done(performance.now() - began)));
+})
+"""
+
+
 def main(arguments: list[str]) -> int:
     sizes = [int(argument) for argument in arguments] or list(OPERATIONS)
     chromium = shutil.which("chromium") or shutil.which("google-chrome")
@@ -64,7 +76,8 @@ def main(arguments: list[str]) -> int:
         sys.stderr.write("report: chromium is not on the PATH; install it first\n")
         return 4
     print(
-        f"{'operations':>10} {'render':>8} {'size':>8} {'open':>8}   time per frame: p50, p95, p99"
+        f"{'operations':>10} {'render':>8} {'size':>8} {'open':>8} {'search':>8}"
+        "   time per frame: p50, p95, p99"
     )
     with tempfile.TemporaryDirectory() as folder, sync_playwright() as playwright:
         browser = playwright.chromium.launch(executable_path=chromium, args=["--no-sandbox"])
@@ -78,9 +91,10 @@ def main(arguments: list[str]) -> int:
             page.goto(document.as_uri())
             page.locator("#timeline").scroll_into_view_if_needed()
             opened = now_ns() - before
+            search_ms = max(page.evaluate(SEARCHED, search) for search in SEARCHES)
             print(
                 f"{size:>10,} {rendered:>6.1f} s {document.stat().st_size / 1e6:>5.1f} MB"
-                f" {opened / 1e6:>5.0f} ms",
+                f" {opened / 1e6:>5.0f} ms {search_ms:>5.0f} ms",
                 f"  whole run {_frames(page, 0.98)}  zoomed 10x {_frames(page, 0.1)}",
             )
             page.close()

@@ -18,6 +18,7 @@ import { GUTTER, RIGHT, plotWidth } from "./view.js";
 const AXIS = 22, TOP = 6, LABELS_MAX = 120, NAME_MAX = 36, APART_MIN = 12, { count } = ops, view = overview;
 /** An operation that matches the filters is at least this many pixels wide, at any zoom. */
 const MATCH_MIN = 3;
+const KINDS = 2 * OUTCOMES.length;
 const lanes = ops.clients.length;
 const rowHeight = Math.max(9, Math.min(24, Math.floor(520 / lanes)));
 const bar = Math.max(4, rowHeight - 5), pad = (rowHeight - bar) / 2;
@@ -74,17 +75,18 @@ class Batch {
 function layOut(/** @type {number} */ width) {
   const batches = [0, 1, 2].map(() => ({ in: new Batch(), out: new Batch(), edge: new Batch(), match: new Batch() }));
   const matchEnds = new Float64Array(lanes);
-  const from = new Float64Array(lanes), to = new Float64Array(lanes).fill(-1), style = new Int8Array(lanes).fill(-1);
+  // Each lane has six kinds of bars: three outcomes, which match the filters or do not. For each, `from` and `to` are the
+  // edges of the bar that is still growing. If the kinds shared one, a filter for every other call would merge nothing.
+  const from = new Float64Array(lanes * KINDS), to = new Float64Array(lanes * KINDS).fill(-Infinity);
   const scale = plotWidth(width) / view.span, origin = GUTTER - view.from * scale;
   /** @type {Box[]} */
   const marked = [];
   /** @type {Box[]} */
   const wide = [];
-  const flush = (/** @type {number} */ lane) => {
-    const kind = style[lane];
-    if (kind < 0) return;
-    const { in: inside, out } = batches[kind >> 1];
-    (kind & 1 ? out : inside).add(from[lane], topOf(lane) + pad, to[lane] - from[lane], bar);
+  const flush = (/** @type {number} */ slot) => {
+    if (to[slot] === -Infinity) return;
+    const kind = slot % KINDS, { in: inside, out } = batches[kind >> 1];
+    (kind & 1 ? out : inside).add(from[slot], topOf((slot - kind) / KINDS) + pad, to[slot] - from[slot], bar);
   };
   const mask = keptMask(), last = view.to;
   const highest = Math.floor(shift / rowHeight), lowest = Math.floor((shift + bottom - TOP) / rowHeight);
@@ -96,13 +98,13 @@ function layOut(/** @type {number} */ width) {
     const kind = outcome * 2 + (mask !== null && !mask[i] ? 1 : 0);
     const isMarked = i === picked.row || isEvidence[i] === 1;
     // Merge a narrow bar into the previous one if they look alike and touch. Wider bars end with a half-pixel gap.
-    if (style[lane] === kind && left <= to[lane] + 0.5 && right - left < 3 && !isMarked) {
-      if (right > to[lane]) to[lane] = right;
+    const slot = lane * KINDS + kind;
+    if (left <= to[slot] + 0.5 && right - left < 3 && !isMarked) {
+      if (right > to[slot]) to[slot] = right;
     } else {
-      flush(lane);
-      from[lane] = Math.max(left, to[lane] > left ? Math.min(to[lane], right) : left);
-      to[lane] = right - left < 3 ? right : right - 0.5;
-      style[lane] = kind;
+      flush(slot);
+      from[slot] = Math.max(left, Math.min(to[slot], right));
+      to[slot] = right - left < 3 ? right : right - 0.5;
     }
     if (right - left > 3 && kind === 4) {
       const y = topOf(lane) + pad;
@@ -119,7 +121,7 @@ function layOut(/** @type {number} */ width) {
     if (isMarked) marked.push([i, left, y, right]);
     if (right - left > 44 && rowHeight >= 13 && !(kind & 1) && !isProof(i)) wide.push([i, left, y, right]);
   }
-  for (let lane = 0; lane < lanes; lane++) flush(lane);
+  for (let slot = 0; slot < to.length; slot++) flush(slot);
   return { batches, marked, wide };
 }
 
