@@ -30,7 +30,8 @@ class Arrow:
 
     ``arrived`` is ``None`` if the message never arrived, or if nobody knows.  ``source`` and
     ``target`` are nodes, services or "clients".  ``kind`` is its type, which gives its colour; a
-    reply whose type adds "_ok" to that of its request gets a lighter shade.
+    reply whose type adds "_ok" to that of its request gets a lighter shade.  ``op`` is the index of
+    the operation whose request or reply it is, if that is known.
     """
 
     departed: int
@@ -39,6 +40,7 @@ class Arrow:
     target: str
     kind: str
     text: str
+    op: int | None = None
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -46,10 +48,13 @@ class Messages:
     """Messages in the order of their departure.
 
     ``remark`` is a note for the report: how the messages were found, and which are left out.
+    ``noise`` has the messages of the whole run that a simulated network lost or held up by itself,
+    without any fault.
     """
 
     arrows: tuple[Arrow, ...]
     remark: str
+    noise: tuple[Arrow, ...] = ()
 
 
 NO_MESSAGES: Final = Messages(arrows=(), remark="")

@@ -94,7 +94,8 @@ class RaftInspector(Inspector):
             return self._inferred_instead(moments, "makes another run of these settings")
 
         self._captured_attempts = by_operation(self.history, captured.attempts)
-        return nearest_messages(captured.arrows(), moments, CAPTURED_REMARK)
+        arrows = captured.arrows(self._captured_attempts)
+        return replace(nearest_messages(arrows, moments, CAPTURED_REMARK), noise=captured.noise())
 
     def _inferred_instead(self, moments: Sequence[int], simulator_does: str) -> Messages:
         inferred = self._inferred_messages(moments)

@@ -237,6 +237,7 @@ def _answer_arrows(
                 target=node,
                 kind="client",
                 text=f"operation {number} is appended as {entry}",
+                op=number,
             )
         is_answered = op.completed != FOREVER and op.completed >= event.at
         yield Arrow(
@@ -246,6 +247,7 @@ def _answer_arrows(
             target=CLIENTS,
             kind="client",
             text=f"answers operation {number} ({entry})",
+            op=number,
         )
 
 
@@ -286,6 +288,7 @@ def _client_arrows(
                 target=attempt.node,
                 kind="client",
                 text=f"operation {op} of {attempt.client}",
+                op=op,
             )
             if handled:
                 yield Arrow(
@@ -295,6 +298,7 @@ def _client_arrows(
                     target=CLIENTS,
                     kind="client",
                     text=f"reply to operation {op} of {attempt.client}: {attempt.answer}",
+                    op=op,
                 )
 
 

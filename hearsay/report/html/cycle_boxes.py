@@ -8,16 +8,17 @@ overwrote what the earlier one read.  So a "wr" arrow leads from "append x 5" to
 from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from itertools import groupby, product
 from typing import Final, NamedTuple
 
 from hearsay.checker.verdicts.verdict import Dependency
 from hearsay.histories.calls.call import Ok
-from hearsay.histories.final_reads import steps_of
+from hearsay.histories.final_reads import full_key, steps_of
 from hearsay.histories.history import History
 from hearsay.histories.op import Op
 from hearsay.histories.text.formatting import format_count
+from hearsay.histories.text.notation import describe_key
 from hearsay.histories.text.printed_steps import PrintedStep, describe_step, printed_steps
 
 _STEPS_SHOWN_MAX: Final = 6
@@ -63,8 +64,14 @@ def boxes_of(cycle: Sequence[Dependency], history: History, names: dict[int, str
     ops = [history.op(edge.earlier) for edge in cycle]
     keys = {step.key for op in ops for step in steps_of(op.call)}
     steps = [list(printed_steps(op, keys)) for op in ops]
+    # In "txn bank { read x }", the step has the key x, but a dependency calls that bank/x.
+    step_keys = {describe_key(full_key(op, key)): describe_key(key) for op in ops for key in keys}
     ends = [
-        _edge_endpoints(edge, steps[index], steps[(index + 1) % len(ops)])
+        _edge_endpoints(
+            replace(edge, key=step_keys.get(edge.key, edge.key)),
+            steps[index],
+            steps[(index + 1) % len(ops)],
+        )
         for index, edge in enumerate(cycle)
     ]
 

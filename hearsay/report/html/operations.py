@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Mapping, Sequence
 from typing import NamedTuple
 
-from hearsay.histories.calls.call import Call, function_of
+from hearsay.histories.calls.call import Call, Txn, function_of
 from hearsay.histories.columns.columns import outcome_code
 from hearsay.histories.op import FOREVER, Op
 from hearsay.histories.text.notation import describe_call
@@ -46,16 +46,18 @@ def operations_payload(
     - ``call``, ``answer`` and ``trail`` (the nodes that were asked) index ``texts``.
     - ``lane`` (the timeline row) indexes ``clients``, and ``f`` (the function) indexes ``fs``.
     - ``node`` indexes ``nodes``, in which "" stands for an unknown node.
-    - ``keyset`` indexes ``keysets``, and each of those is a list of indices into ``keys``.
+    - ``keyset`` indexes ``keysets``, and each of those is a list of indices into ``keys``.  It
+      also indexes ``stores``, which has "bank" for "txn bank { read x }", and "" for other calls.
     """
     op_clients = clients_of(ops)
     lanes = {client: lane for lane, client in enumerate(sorted(set(op_clients)))}
     texts = OpTexts()
     keys, fs, nodes = StringTable(), StringTable(), StringTable()
-    keysets: dict[tuple[str, ...], int] = {}
+    keysets: dict[tuple[str, tuple[str, ...]], int] = {}
 
     def keyset(call: Call) -> int:
-        return keysets.setdefault(keys_in(call), len(keysets))
+        store = call.key if isinstance(call, Txn) else ""
+        return keysets.setdefault((store, keys_in(call)), len(keysets))
 
     def answer(op: Op) -> int:
         return texts.add_answer(op, elements.get(op.index, ()), is_evidence=op.index in evidence)
@@ -81,7 +83,8 @@ def operations_payload(
         "clients": list(lanes),
         "fs": fs.as_list(),
         "nodes": [shorten(node) for node in nodes.as_list()],
-        "keysets": [[keys.intern(shorten(key)) for key in keyset] for keyset in keysets],
+        "keysets": [[keys.intern(shorten(key)) for key in keyset] for _, keyset in keysets],
+        "stores": [shorten(store) for store, _ in keysets],
         "keys": keys.as_list(),
         "texts": texts.short_texts(),
         "evidence": sorted(evidence),

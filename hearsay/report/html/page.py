@@ -12,7 +12,7 @@ from jinja2 import Environment
 
 from hearsay.base.errors import ReportError
 from hearsay.base.printable import printable
-from hearsay.checker.metrics.stats import UNAVAILABLE_AFTER, TimeSpan, stats
+from hearsay.checker.metrics.stats import UNAVAILABLE_AFTER, stats
 from hearsay.checker.verdicts.failure import failure_of
 from hearsay.checker.verdicts.verdict import Invalid, Valid, Verdict
 from hearsay.histories.history import FaultWindow
@@ -29,6 +29,7 @@ from hearsay.report.html.anomalies import (
 from hearsay.report.html.links import links_element
 from hearsay.report.html.measurements import FaultEffect, effect_of, summary_rows
 from hearsay.report.html.operations import operations_payload
+from hearsay.report.html.outages import outages_of
 from hearsay.report.html.payload import (
     payload_of,
     run_span_ns,
@@ -78,12 +79,6 @@ class FaultView:
     effect: FaultEffect
 
 
-@dataclass(frozen=True, slots=True)
-class UnavailableView:
-    window: TimeSpan
-    during: tuple[FaultView, ...]
-
-
 def _render(report: ReportData) -> str:
     columns = report.history.columns()
     begin, end = run_span_ns(report)
@@ -92,6 +87,7 @@ def _render(report: ReportData) -> str:
         FaultView(number=number, fault=fault, effect=effect_of(fault, columns, end))
         for number, fault in number_faults(report.history.faults)
     )
+    outages = outages_of(report, statistics.unavailable)
     script = _static(SCRIPT)
     anomalies = anomaly_views(report)
     shown = [view.anomaly for view in anomalies]
@@ -121,10 +117,7 @@ def _render(report: ReportData) -> str:
             leadership_count=sum(
                 led.since_ns <= end and begin <= led.until_ns for led in report.cluster.leaderships
             ),
-            unavailable=tuple(
-                UnavailableView(window, _faults_during(window, faults))
-                for window in statistics.unavailable
-            ),
+            outages=outages,
             unavailable_after=UNAVAILABLE_AFTER,
             notes=report.notes[:NOTES_MAX],
             format_time=format_seconds if report.is_timed else event_number,
@@ -136,9 +129,7 @@ def _render(report: ReportData) -> str:
             styles="\n".join(_static(name) for name in STYLES),
             cut_texts=operations.cut_texts,
             whole_texts=to_script_json(operations.whole_texts),
-            payload=to_script_json(
-                payload_of(report, shown, columns, operations.columns, statistics.unavailable)
-            ),
+            payload=to_script_json(payload_of(report, shown, columns, operations.columns, outages)),
         )
     )
 
@@ -169,14 +160,6 @@ def verdict_note(verdict: Verdict) -> str:
             return anomalies[0].explanation
         case _:
             return describe_verdict(verdict)
-
-
-def _faults_during(window: TimeSpan, faults: tuple[FaultView, ...]) -> tuple[FaultView, ...]:
-    return tuple(
-        view
-        for view in faults
-        if view.fault.began <= window.ended and view.fault.ended >= window.began
-    )
 
 
 def _static(name: str) -> str:

@@ -10,7 +10,6 @@ from typing import Final
 
 from hearsay.analysis.diagnosis.messages import CLIENTS, MESSAGE_KINDS, Messages
 from hearsay.base.units import MS
-from hearsay.checker.metrics.stats import TimeSpan
 from hearsay.checker.raft.timeline import FOLLOWER, ClusterTimeline, Point
 from hearsay.checker.verdicts.verdict import Anomaly
 from hearsay.histories.cluster.fault_effects import Effect, effects_of
@@ -31,6 +30,7 @@ from hearsay.report.html.anomalies import (
     lead_ins_ns,
 )
 from hearsay.report.html.measurements import Series, series_by_function, series_of
+from hearsay.report.html.outages import Outage
 from hearsay.report.html.script_json import UNKNOWN, Json, StringTable, packed
 from hearsay.report.logs.node_logs import Excerpt
 from hearsay.report.wording import (
@@ -252,6 +252,7 @@ def messages_payload(messages: Messages, names: StringTable) -> dict[str, Json]:
         ),
         "source": (names.intern(shorten(arrow.source)) for arrow in arrows),
         "target": (names.intern(shorten(arrow.target)) for arrow in arrows),
+        "op": (UNKNOWN if arrow.op is None else arrow.op for arrow in arrows),
         "kind": (kinds.intern(labels.get(arrow.kind, "others")) for arrow in arrows),
         "text": (texts.intern(shorten(arrow.text, MESSAGE_TEXT_MAX)) for arrow in arrows),
     }
@@ -283,7 +284,7 @@ def payload_of(
     anomalies: Sequence[Anomaly],
     columns: Columns,
     ops: Json,
-    unavailable: Sequence[TimeSpan],
+    outages: Sequence[Outage],
 ) -> dict[str, Json]:
     """Return all data for the report's JavaScript; times are nanoseconds since the run's start.
 
@@ -305,7 +306,7 @@ def payload_of(
         "faults": faults_payload(data.history.faults, end_ns),
         "series": series_payload(columns, began_ns, end_ns),
         "continuations": _continuations(data.bisection) if data.bisection else None,
-        "unavailable": [[window.began, window.ended] for window in unavailable],
+        "unavailable": [[window.began, window.ended, text] for window, text in outages],
         "anomalies": anomalies_payload(anomalies, data.history, end_ns),
         "cause": cause_position(data.verdict),
         "logs": logs,

@@ -56,7 +56,7 @@ export const faults = raw.faults;
 /** @typedef {{name: string, rates: number[][], quantiles: (number | null)[][]}} FunctionSeries */
 /** @type {{width: number, all: FunctionSeries, functions: FunctionSeries[]}} */
 export const series = raw.series;
-/** @type {[number, number][]} */
+/** The periods without answers, each with its circumstances in words. @type {[number, number, string][]} */
 export const unavailable = raw.unavailable;
 /** @type {Anomaly[]} */
 export const anomalies = raw.anomalies;
@@ -88,6 +88,7 @@ export const ops = {
   nodes: /** @type {string[]} */ (columns.nodes),
   keys: /** @type {string[]} */ (columns.keys),
   keysets: /** @type {number[][]} */ (columns.keysets),
+  stores: /** @type {string[]} */ (columns.stores),
   texts: /** @type {string[]} */ (columns.texts),
   evidence: new Set(/** @type {number[]} */ (columns.evidence)),
 };
@@ -114,12 +115,17 @@ export const messages = {
   source: unpack(packedMessages.source),
   target: unpack(packedMessages.target),
   kind: unpack(packedMessages.kind),
+  /** The index of the operation whose request or reply it is, or -1. */
+  op: unpack(packedMessages.op),
   text: unpack(packedMessages.text),
   kinds: /** @type {string[]} */ (packedMessages.kinds),
   texts: /** @type {string[]} */ (packedMessages.texts),
   /** Whether the kinds are those of Raft, rather than the types that the system itself gives its messages. */
   isRaft: /** @type {boolean} */ (packedMessages.raft),
 };
+
+/** Return whether message `i` is routine traffic of Raft, such as a heartbeat. @param {number} i */
+export const isGossip = (i) => messages.isRaft && messages.kinds[messages.kind[i]] === "gossip";
 
 /** Return the index of the last of the sorted `times` that is at most `time`, or -1 if there is none.
  * @param {ArrayLike<number>} times @param {number} time */

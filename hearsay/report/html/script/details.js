@@ -2,7 +2,7 @@
 // at the selected moment.
 
 import {
-  END, anomalies, answerOf, callerOf, callOf, completedAt, explainedBy, faults, faultsDuring, nameOfFault, nodeOf, nodes, ops, rowOf,
+  END, anomalies, answerOf, callerOf, callOf, completedAt, explainedBy, faults, faultsDuring, nameOfFault, nodeOf, nodes, ops, rowOf, unavailable,
 } from "./data.js";
 import { onPicked, picked, pickMoment, pickOp } from "./chosen.js";
 import { isKnown, stateAt } from "./cluster.js";
@@ -122,6 +122,8 @@ function cluster(moment) {
   }
   return part(`${nodes.length ? "Nodes at" : "At"} ${instant(moment)}`, [
     ...(nodes.length ? [table] : []), element("p", faults.length ? faultsAround(moment) : "", "dim"),
+    ...unavailable.filter(([from, to]) => from <= moment && moment <= to)
+      .map(([from, to, circumstances]) => element("p", `No call was answered for ${duration(to - from)}: ${circumstances}.`, "dim")),
   ]);
 }
 

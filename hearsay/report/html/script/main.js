@@ -9,13 +9,15 @@ import * as bands from "./faults.js";
 import * as filters from "./filters.js";
 import * as logs from "./logs.js";
 import * as messages from "./messages.js";
+import * as picture from "./picture.js";
 import * as strip from "./strip.js";
 import * as timeline from "./timeline.js";
-import { BEGIN, CAUSE, END, TIMED, anomalies, completedAt, faults, continuations, ops, rowOf } from "./data.js";
+import { BEGIN, CAUSE, END, TIMED, anomalies, faults, continuations, ops } from "./data.js";
 import { CLOSE, closeUp, isProof, overview, picked, pickMoment, pickOp } from "./chosen.js";
 import { seconds } from "./format.js";
 import { moved } from "./navigation.js";
 import { always, invalidate, repaint } from "./paint.js";
+import { stepOf } from "./step.js";
 
 const byId = (/** @type {string} */ id) => /** @type {HTMLElement} */ (document.getElementById(id));
 
@@ -24,14 +26,13 @@ const first = anomalies.findIndex((anomaly) => anomaly.at >= 0);
 
 /** Select an anomaly, show the operations on its key, and zoom the plots to the time around it. @param {number} number */
 function goTo(number) {
-  const { at, from, to, culprit, evidence, keys } = anomalies[number];
+  const { at, from, to, evidence, keys } = anomalies[number];
   picked.anomaly = number;
   filters.showOnly(keys.length === 1 ? keys[0] : null);
   // Nodes change their roles far more slowly than calls are answered, so their violations get more room.
   const pad = Math.max((to - from) * 0.15, !TIMED ? 2 : evidence.length ? 20e6 : 500e6);
   overview.show(from - pad, to + pad);
-  const rows = (culprit === null ? evidence : [culprit]).map(rowOf);
-  const row = rows.find((one) => one >= 0 && completedAt(one) === at) ?? -1;
+  const { row } = stepOf(anomalies[number]);
   if (row >= 0) pickOp(row, at); else { picked.row = -1; pickMoment(at); }
 }
 
@@ -148,7 +149,7 @@ function showRestored(given, isFollowed) {
 }
 
 function startPlots() {
-  for (const part of [chosen, filters, strip, bands, timeline, cluster, logs, messages, charts, details]) part.start();
+  for (const part of [chosen, filters, strip, bands, timeline, cluster, logs, picture, messages, charts, details]) part.start();
   connectToolbar();
   connectKeys();
   connectCopy(byId("copy-address"), address.addressOfView);

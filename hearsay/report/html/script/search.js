@@ -72,13 +72,15 @@ function narrow(mask, word) {
   const test = testOf(word), inText = matchingTexts(test);
   const isNode = ops.nodes.map((node) => node !== "" && test(folded(node))), namesNode = isNode.includes(true);
   const isOutcome = OUTCOMES.map(test);
+  // An explanation writes bank/x for the key x in "txn bank { read x }".
+  const hasKey = ops.stores.map((store, i) => store !== "" && ops.keysets[i].some((key) => test(folded(`${store}/${ops.keys[key]}`))));
   const process = Number(/^p(\d+)$/.exec(word)?.[1]), index = Number(/^#(\d+)$/.exec(word)?.[1]);
   for (let row = 0; row < ops.count; row++) {
     if (!mask[row]) continue;
     // Somebody who looks for n1 wants what n1 did, and not the error "n1 is the leader" from n2.
     const inAnswer = inText[ops.answer[row]] && !(namesNode && ops.outcome[row] !== 0);
     const matches = inText[ops.call[row]] || inAnswer || isNode[ops.node[row]] || isOutcome[ops.outcome[row]]
-      || ops.process[row] === process || ops.index[row] === index;
+      || hasKey[ops.keyset[row]] || ops.process[row] === process || ops.index[row] === index;
     if (!matches) mask[row] = 0;
   }
 }

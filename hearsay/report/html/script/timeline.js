@@ -178,7 +178,7 @@ function drawMarks(context, marked, width, letter) {
     const texts = [`${prefix}${callOf(row)} ${answerOf(row)}`, ...(isCulprit(row) ? [] : [`${prefix}${callOf(row)}`])];
     if (names[ops.index[row]]) texts.push(label);
     const inside = texts.find((text) => text.length <= room), isInside = inside !== undefined;
-    const name = inside ?? cut(texts[0], NAME_MAX), needed = name.length * letter + 10;
+    const name = inside ?? (names[ops.index[row]] ? label : cut(texts[0], NAME_MAX)), needed = name.length * letter + 10;
     const x = isInside ? begin : [right + 3, left - 3 - needed].find((at) => at >= GUTTER && at + needed < width - RIGHT
       && !taken.some((other) => other.y === y && other.from < at + needed && at < other.to));
     if (x === undefined) continue;

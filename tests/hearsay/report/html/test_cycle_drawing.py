@@ -126,3 +126,13 @@ def test_of_two_writes_in_either_order_both_cycles_are_drawn(tmp_path: Path) -> 
     one, other = (_texts(path.read_text()) for path in sorted(tmp_path.iterdir()))
     assert {"ww x", "ww y"} <= set(one)
     assert {"wr x", "rw y"} <= set(other)
+
+
+def test_arrows_touch_the_steps_of_transactions_on_a_named_store() -> None:
+    anomaly, history = _found(
+        "0: txn bank { read x; append y 1 } -> [] [0, 9]\n"
+        "1: txn bank { read y; append x 2 } -> [] [1, 9]\n"
+        "2: txn bank { read x; read y } -> [2] | [1] [10, 11]"
+    )
+    texts = _texts(draw_cycle(anomaly, history))
+    assert {"read x -> [] without 2", "read y -> [] without 1", "rw bank/x"} <= set(texts)

@@ -42,7 +42,7 @@ CALLS: Sequence[tuple[Call, Outcome]] = (
     (Read("list"), Ok(tuple(range(1000, 2000)))),
     (Read("set"), Ok(frozenset(f"e{number}" for number in range(500)))),
     (Write("k5", LONG_TEXT), Ok()),
-    (Txn("", (Read("k6"), Read("list"))), Ok(None, LONG_LIST[:600])),
+    (Txn("bank", (Read("k6"), Read("list"))), Ok(None, LONG_LIST[:600])),
     (Write("k7", "a\\b (c)"), Ok()),
     (Read("mixed"), Ok((*range(20), True, 1))),
 )
@@ -111,6 +111,7 @@ def found(tab: Opened, search: str) -> list[int]:
         ("elements", []),
         ("e250", [10]),
         ("needle", [11]),
+        ("bank/k6", [12]),
         ("a\\b", [13]),
         ("(c)", [13]),
         ("true", [14]),
