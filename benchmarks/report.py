@@ -1,4 +1,4 @@
-"""Measure how smoothly the report of a large run opens, searches, pans and zooms in headless Chromium.
+"""Measure how smoothly the report of a large run opens, searches, pans and zooms in Chromium.
 
     python -m benchmarks.report [OPERATIONS ...]
 

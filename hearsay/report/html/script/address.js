@@ -73,6 +73,13 @@ function write() {
   }, PAUSE_MS);
 }
 
+/** Spell the view out in the address even if it has not changed. The reader who asks for the violation, at which the page
+ * opened anyway, wants an address that leads straight there. */
+export function spellOut() {
+  written = new URLSearchParams(location.hash.slice(1));
+  invalidate();
+}
+
 /** Show the view in the address, and from then on keep the two in step. The present view becomes that of an address
  * without settings.
  * @param {(given: URLSearchParams, isFollowed: boolean) => void} restored Called after settings have been restored.

@@ -59,6 +59,7 @@ function connectToolbar() {
   for (const button of document.querySelectorAll("[data-anomaly]"))
     button.addEventListener("click", () => {
       goTo(Number(/** @type {HTMLElement} */ (button).dataset.anomaly));
+      address.spellOut();
       scrollToPlots();
     });
 }

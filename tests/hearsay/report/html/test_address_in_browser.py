@@ -115,6 +115,14 @@ def test_an_operation_of_the_proof_leads_to_its_details(show: Show) -> None:
         expect(tab.page.locator("#by-key")).to_have_value("k3")
 
 
+def test_showing_the_violation_puts_it_into_the_address(show: Show) -> None:
+    with show(invalid_report()) as tab:
+        index = tab.evaluate("() => hearsay.ops.index[hearsay.picked.row]")
+        tab.page.locator("[data-anomaly='0']").click()
+        wait_for_address(tab, f"#op={index}&")
+        assert "key=k3" in tab.page.url
+
+
 def test_an_address_that_names_only_an_operation_zooms_to_it(show: Show) -> None:
     report = valid_report()
     with show(report) as tab:

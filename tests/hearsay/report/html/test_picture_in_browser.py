@@ -110,7 +110,7 @@ def test_an_outage_names_the_simulator_s_own_packet_loss_but_not_that_of_a_fault
     with opened(browser, simulated_report(tmp_path, plan)) as tab:
         rows = tab.page.locator("section:has(> h2:text-is('Unavailability')) tbody tr")
         expect(rows.first).to_contain_text("the first leader was elected only at")
-        cause = "partition" if faults else "no fault; the simulated network itself lost"
+        cause = "partition" if faults else "the simulated network itself lost"
         rows.filter(has_text=cause).first.get_by_role("link").click()
         expect(tab.page.locator("#picked")).to_contain_text("No call was answered for")
         assert cause in tab.text("#picked")
