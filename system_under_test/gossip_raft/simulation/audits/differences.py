@@ -8,7 +8,7 @@ from typing import Any, Final
 
 from msgspec import Struct
 
-SHOWN_CHARACTERS_MAX: Final = 80
+from hearsay.base.contrast import WHOLE_CHARS_MAX, contrast, first_difference
 
 
 def difference(expected: Any, found: Any, path: str) -> str:
@@ -22,7 +22,19 @@ def difference(expected: Any, found: Any, path: str) -> str:
                 return difference(one, other, path + inner)
         if type(expected) is tuple:
             return f"the length of {path} is {len(found)} instead of {len(expected)}"
-    return f"{path} is {_shown(found)} instead of {_shown(expected)}"
+
+    shown = " instead of ".join(contrast(_printed(found), _printed(expected)))
+    are_bytes = isinstance(expected, bytes) and isinstance(found, bytes)
+    if not are_bytes or max(len(expected), len(found)) <= WHOLE_CHARS_MAX:
+        return f"{path} is {shown}"
+
+    # An excerpt of a snapshot does not show where it lies, nor how many blanks it has.
+    where = f"from byte {first_difference(expected, found):,} on"
+    if len(found) == len(expected):
+        return f"{where}, {path} is {shown}"
+    return (
+        f"{path} has {len(found):,} bytes instead of {len(expected):,}, and {where}, it is {shown}"
+    )
 
 
 def _parts(expected: Any, found: Any) -> Iterator[tuple[str, Any, Any]]:
@@ -44,6 +56,5 @@ def _parts(expected: Any, found: Any) -> Iterator[tuple[str, Any, Any]]:
 _ABSENT: Final = object()
 
 
-def _shown(value: object) -> str:
-    text = "absent" if value is _ABSENT else repr(value)
-    return text if len(text) <= SHOWN_CHARACTERS_MAX else f"{text[:SHOWN_CHARACTERS_MAX]}[...]"
+def _printed(value: object) -> str:
+    return "absent" if value is _ABSENT else repr(value)
