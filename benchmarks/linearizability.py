@@ -47,7 +47,7 @@ from hearsay.checker.interface.base import Budget
 from hearsay.checker.linearizability import check as checking
 from hearsay.checker.linearizability.engines import search_with_numba
 from hearsay.checker.linearizability.explanation import violations
-from hearsay.checker.linearizability.explanation.explain import KIND, SOURCE
+from hearsay.checker.linearizability.explanation.explain import KIND
 from hearsay.checker.models.catalogue import CODECS, MODELS
 from hearsay.checker.verdicts.verdict import Anomaly, Invalid, Valid, Verdict
 from hearsay.histories.formats.read import read_history
@@ -200,7 +200,7 @@ def measure(
 
 
 def _measure_here(prepare: Prepare, ops: int, program: Path | None, limit: float) -> Cost:
-    found = Anomaly(kind=KIND, source=SOURCE, evidence=(0,), explanation="left out")
+    found = Anomaly(kind=KIND, evidence=(0,), explanation="left out")
     unexplained = patch.object(violations, "explain", lambda *_, **__: found)
     with unexplained:
         prepare(1000).check()

@@ -2,7 +2,6 @@
 
 from . import generators as generators
 from . import strategies as strategies
-from .analysis.diagnosis.diagnosis import Diagnosis as Diagnosis
 from .analysis.diagnosis.messages import Arrow as Arrow
 from .analysis.diagnosis.messages import Messages as Messages
 from .analysis.inspector import Inspector as Inspector
@@ -20,6 +19,7 @@ from .checker.interface.model import Choice as Choice
 from .checker.interface.model import Inconsistent as Inconsistent
 from .checker.interface.model import Model as Model
 from .checker.metrics.metrics import Metric as Metric
+from .checker.verdicts.diagnosis import Diagnosis as Diagnosis
 from .checker.verdicts.verdict import Anomaly as Anomaly
 from .checker.verdicts.verdict import Inconclusive as Inconclusive
 from .checker.verdicts.verdict import Invalid as Invalid

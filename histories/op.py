@@ -16,6 +16,9 @@ ProcessId = NewType("ProcessId", int)
 
 FOREVER: Final = Nanos(2**63 - 1)
 
+INITIAL_STATE: Final = ProcessId(-1)
+"""The process of the calls that are put before a history, for a check, to build its first state."""
+
 
 class Op(Struct, frozen=True, kw_only=True, gc=False):
     """One call by one process (Herlihy & Wing 1990, section 2).
@@ -46,6 +49,11 @@ class Op(Struct, frozen=True, kw_only=True, gc=False):
     final: bool = False
     left_by: ProcessId | None = None
     extra: str = ""
+
+    @property
+    def who(self) -> str:
+        """Return the caller as sentences name it: "process 3"."""
+        return "the initial state" if self.process == INITIAL_STATE else f"process {self.process}"
 
     @property
     def session(self) -> ProcessId:

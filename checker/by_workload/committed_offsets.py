@@ -40,8 +40,6 @@ from hearsay.histories.history import History
 from hearsay.histories.op import Op, precedes
 from hearsay.histories.text.notation import describe_key, describe_value
 
-_SOURCE: Final = "Maelstrom, kafka"
-
 _NIL_OFFSET: Final = -1
 """Stands for an answer of nil."""
 
@@ -152,7 +150,7 @@ class CommittedOffsets:
             text = (
                 f"{_describe_listing(log, op, describe_value(answer))}, which is not a whole number"
             )
-            self._malformed.append(anomaly("uncommitted-offset", _SOURCE, (op,), text))
+            self._malformed.append(anomaly("uncommitted-offset", (op,), text))
 
 
 def _node(op: Op) -> Hashable:
@@ -163,9 +161,9 @@ def _uncommitted_anomaly(log: _Log, answer: _Offset) -> Anomaly:
     text = f"{_describe_listing(log, answer.op, answer.offset)}, which nobody had committed"
     highest = max(log.commits_before(answer), key=lambda commit: commit.offset, default=None)
     if highest is None:
-        return anomaly("uncommitted-offset", _SOURCE, (answer.op,), text)
+        return anomaly("uncommitted-offset", (answer.op,), text)
     text += f"; the highest commit so far was of offset {highest.offset}"
-    return anomaly("uncommitted-offset", _SOURCE, (highest.op, answer.op), text)
+    return anomaly("uncommitted-offset", (highest.op, answer.op), text)
 
 
 def _check_regression(
@@ -216,7 +214,7 @@ def _regression_anomaly(log: _Log, answer: _Offset, higher: _Offset, *, is_commi
         f"{_describe_listing(log, answer.op, shown)}, although it had {verb} {higher.offset}, and"
         " no lower commit can have replaced that"
     )
-    return anomaly(kind, _SOURCE, (higher.op, answer.op), text)
+    return anomaly(kind, (higher.op, answer.op), text)
 
 
 def _is_applied_before(old: Op, new: Op) -> bool:
@@ -225,5 +223,5 @@ def _is_applied_before(old: Op, new: Op) -> bool:
 
 
 def _describe_listing(log: _Log, op: Op, offset: object) -> str:
-    who = op.node or f"the node of process {op.process}"
+    who = op.node or f"the node of {op.who}"
     return f"{who} listed {offset} as the committed offset of log {describe_key(log.key)}"

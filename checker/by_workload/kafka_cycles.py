@@ -10,7 +10,8 @@ from dataclasses import dataclass
 from typing import Literal
 
 from hearsay.checker.by_workload.cycles import Edge, cyclic_components, shortest_cycle
-from hearsay.checker.verdicts.verdict import Anomaly, Dependency
+from hearsay.checker.verdicts.proofs import Dependency, Transactions, indices_of
+from hearsay.checker.verdicts.verdict import Anomaly
 from hearsay.histories.op import Op
 from hearsay.histories.text.notation import describe_key, describe_op
 
@@ -57,21 +58,24 @@ def _components(
 
 def _anomaly(cycle: Sequence[LogDependency]) -> Anomaly:
     kind = "G0" if all(dep.kind == "ww" for dep in cycle) else "G1c"
+    edges = tuple(
+        Dependency(
+            earlier=dep.earlier.index,
+            later=dep.later.index,
+            kind=dep.kind,
+            key=describe_key(dep.key),
+            why=dep.why,
+        )
+        for dep in cycle
+    )
+    names = (
+        f"T{number} = op {dep.earlier.index}, {describe_op(dep.earlier)[:200]}"
+        for number, dep in enumerate(cycle, start=1)
+    )
     return Anomaly(
         kind=kind,
-        source="Adya 1999, applied to logs",
-        evidence=tuple(sorted({dep.earlier.index for dep in cycle})),
         explanation=f"{len(cycle)} transactions form a cycle, in which each must precede the next: "
         + "; ".join(dep.why for dep in cycle[:3]),
-        details=tuple(describe_op(dep.earlier)[:200] for dep in cycle),
-        cycle=tuple(
-            Dependency(
-                earlier=dep.earlier.index,
-                later=dep.later.index,
-                kind=dep.kind,
-                key=describe_key(dep.key),
-                why=dep.why,
-            )
-            for dep in cycle
-        ),
+        details=(*names, *(dep.why for dep in cycle)),
+        proof=Transactions(indices_of(dep.earlier for dep in cycle), cycle=edges),
     )

@@ -20,27 +20,23 @@ class OriginLabels(NamedTuple):
     """The labels of one workload for reads without an origin.
 
     Attributes:
-        source: The publication or test that defines the anomalies.
         verb: The verb for a write, in the past tense.
         unwritten, failed, early: The kinds of anomaly for a value that nobody wrote, for one whose
             write failed, and for one that was read before its write began.
     """
 
-    source: str
     verb: str
     unwritten: str
     failed: str
     early: str
 
     @classmethod
-    def with_one_kind(cls, source: str, wrote: str, kind: str) -> OriginLabels:
+    def with_one_kind(cls, wrote: str, kind: str) -> OriginLabels:
         """Return the labels of a workload that has one kind for all three cases."""
-        return cls(source, wrote, kind, kind, kind)
+        return cls(wrote, kind, kind, kind)
 
 
-REGISTER_LABELS: Final = OriginLabels(
-    "Adya 1999", "wrote", "thin-air-read", "G1a", "premature-read"
-)
+REGISTER_LABELS: Final = OriginLabels("wrote", "thin-air-read", "G1a", "premature-read")
 
 
 def check_origin(
@@ -62,7 +58,7 @@ def check_origin(
         ops = (read, possible[0])
         text = f" before anybody {labels.verb} it"
     elif writes:
-        call = f"the call by which process {writes[0].process} {labels.verb} it"
+        call = f"the call by which {writes[0].who} {labels.verb} it"
         kind = labels.failed
         ops = (writes[0], read)
         text = f", although {call} had failed"
@@ -70,7 +66,7 @@ def check_origin(
         kind = labels.unwritten
         ops = (read,)
         text = f", but nobody {labels.verb} it"
-    return anomaly(kind, labels.source, ops, description + text, elements=elements)
+    return anomaly(kind, ops, description + text, elements=elements)
 
 
 def reads_without_origin(

@@ -68,4 +68,4 @@ def _anomaly(earlier: Op, later: Op) -> Anomaly:
 
 def _describe(op: Op) -> str:
     where = f" from {op.node}" if op.node else ""
-    return f"process {op.process} got version {_version(op)}{where} for {describe_call(op.call)}"
+    return f"{op.who} got version {_version(op)}{where} for {describe_call(op.call)}"

@@ -16,6 +16,7 @@ from typing import (
 
 from hearsay.base.user_errors import call_with_watchdog, user_error_in, wrap_user_errors
 from hearsay.checker.interface.fresh_copy import fresh_copy
+from hearsay.checker.verdicts.proofs import Operations
 from hearsay.checker.verdicts.unread_keys import with_unread_keys
 from hearsay.checker.verdicts.verdict import (
     Anomaly,
@@ -24,6 +25,7 @@ from hearsay.checker.verdicts.verdict import (
     Verdict,
     conclude,
     with_loss,
+    with_proof_changed,
 )
 from hearsay.histories.calls.call import Append, GenerateId, Ok, Read, Write, function_name
 from hearsay.histories.calls.user_calls import restore_calls
@@ -280,9 +282,7 @@ def _user_verdict(checker: Checker, history: History, label: str) -> Verdict:
     """Call the methods of a user's checker, and make a verdict of their results."""
     findings = _user_findings(checker, history, label)
     undecided = next((finding for finding in findings if isinstance(finding, Inconclusive)), None)
-    found = [
-        replace(finding, is_proof=False) for finding in findings if isinstance(finding, Anomaly)
-    ]
+    found = [_as_pointer(finding) for finding in findings if isinstance(finding, Anomaly)]
     if undecided is not None and not found:
         return undecided
 
@@ -323,6 +323,12 @@ def _user_findings(
             wanted = 'an Anomaly("kind", "text", ops=[...]) with operations of this history'
             raise user_error_in(function, f"{label} gave {finding!r:.80}, not {wanted}")
     return findings
+
+
+def _as_pointer(anomaly: Anomaly) -> Anomaly:
+    """Return a user's ``anomaly`` without the claim that its operations alone prove it."""
+    is_about_ops = isinstance(anomaly.proof, Operations)
+    return with_proof_changed(anomaly, is_complete=False) if is_about_ops else anomaly
 
 
 def _with_returned(result: Iterable[Any]) -> Iterator[Any]:

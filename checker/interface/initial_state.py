@@ -7,19 +7,18 @@ example, if x begins as 5, its history begins with an acknowledged write of 5 to
 
 from __future__ import annotations
 
-import re
 from collections import defaultdict
 from collections.abc import Callable, Iterable, Mapping
 from dataclasses import replace
-from functools import partial
 from typing import Final
 
 from hearsay.base.units import Nanos
 from hearsay.checker.interface.base import Budget, Checker
 from hearsay.checker.interface.model import Inconsistent, Model, object_key
-from hearsay.checker.verdicts.verdict import Anomaly, Invalid, Verdict
+from hearsay.checker.verdicts.proofs import Operations, Transactions
+from hearsay.checker.verdicts.verdict import Anomaly, Invalid, Verdict, with_proof_changed
 from hearsay.histories.history import History, InitialState
-from hearsay.histories.op import FOREVER, Op, ProcessId, replace_fields
+from hearsay.histories.op import FOREVER, INITIAL_STATE, Op, replace_fields
 
 ADDED_OP: Final = -1
 """The original index of an operation that was added to a history only for a check."""
@@ -58,22 +57,7 @@ def check_with_initial_calls(history: History, check: Callable[[History], Verdic
     def original(index: int) -> int:
         return ADDED_OP if index < added_count else index - added_count
 
-    verdict = renumbered(check(extended), original)
-    if not isinstance(verdict, Invalid):
-        return verdict
-
-    # The process that makes the added calls does not exist, so no message may name it.
-    reword = partial(re.sub, rf"\bprocess {extended.ops[0].process}\b", "the initial state")
-    anomalies = (
-        replace(
-            anomaly,
-            explanation=reword(anomaly.explanation),
-            headline=reword(anomaly.headline),
-            details=tuple(map(reword, anomaly.details)),
-        )
-        for anomaly in verdict.anomalies
-    )
-    return replace(verdict, anomalies=tuple(anomalies))
+    return renumbered(check(extended), original)
 
 
 def prepend_initial_calls(history: History) -> History:
@@ -83,10 +67,16 @@ def prepend_initial_calls(history: History) -> History:
     """
     if not history.initial.calls:
         return history
-    process = ProcessId(max((op.process for op in history.ops), default=-1) + 1)
     start = Nanos(0)
     first = [
-        Op(index=at, process=process, call=call, outcome=answer, invoked=start, completed=start)
+        Op(
+            index=at,
+            process=INITIAL_STATE,
+            call=call,
+            outcome=answer,
+            invoked=start,
+            completed=start,
+        )
         for at, (call, answer) in enumerate(history.initial.calls)
     ]
 
@@ -114,20 +104,24 @@ def renumbered(verdict: Verdict, original: Callable[[int], int]) -> Verdict:
         return tuple(index for index in map(original, indices) if index != ADDED_OP)
 
     def restore(anomaly: Anomaly) -> Anomaly:
-        cycle = tuple(
-            replace(edge, earlier=original(edge.earlier), later=original(edge.later))
-            for edge in anomaly.cycle
-        )
-        # In a cycle, every operation begins one edge.
-        has_added_op = any(edge.earlier == ADDED_OP for edge in cycle)
-        culprit = None if anomaly.culprit is None else original(anomaly.culprit)
-        return replace(
-            anomaly,
-            evidence=reindex(anomaly.evidence),
-            order=reindex(anomaly.order),
-            culprit=None if culprit == ADDED_OP else culprit,
-            cycle=() if has_added_op else cycle,
-        )
+        indices = reindex(anomaly.evidence)
+        match anomaly.proof:
+            case Operations(culprit=culprit, order=order):
+                (culprit,) = reindex(() if culprit is None else (culprit,)) or (None,)
+                return with_proof_changed(
+                    anomaly, indices=indices, culprit=culprit, order=reindex(order)
+                )
+            case Transactions(cycle=edges):
+                cycle = tuple(
+                    replace(edge, earlier=original(edge.earlier), later=original(edge.later))
+                    for edge in edges
+                )
+                # In a cycle, every operation begins one edge.
+                if any(edge.earlier == ADDED_OP for edge in cycle):
+                    cycle = ()
+                return with_proof_changed(anomaly, indices=indices, cycle=cycle)
+            case _:
+                return anomaly
 
     if not isinstance(verdict, Invalid):
         return verdict

@@ -13,6 +13,7 @@ from typing import Final, TypeAlias
 from msgspec import Struct, field
 
 from hearsay.checker.interface.base import count_by_outcome
+from hearsay.checker.verdicts.proofs import Operations, indices_of
 from hearsay.checker.verdicts.severity import Severity
 from hearsay.checker.verdicts.verdict import Anomaly, Observations
 from hearsay.histories.calls.call import Ok, Read, Value
@@ -63,7 +64,6 @@ class Tally(Struct):
 
 def anomaly(
     kind: str,
-    source: str,
     ops: Iterable[Op],
     explanation: str,
     details: Iterable[str] = (),
@@ -76,18 +76,17 @@ def anomaly(
     return Anomaly(
         kind=kind,
         severity=Severity.LOSS if kind in _LOSSES else Severity.WRONG_ANSWER,
-        source=source,
-        evidence=tuple(sorted({op.index for op in ops})),
         explanation=explanation,
         details=tuple(details),
         headline=headline,
-        elements=tuple(map(describe_value, elements)),
-        given=given,
+        proof=Operations(
+            indices_of(ops), given=given, elements=tuple(map(describe_value, elements))
+        ),
     )
 
 
 def being_final(read: Op) -> str:
-    """Return the ``Anomaly.given`` of a proof in which ``read`` is wrong only as a final read."""
+    """Return the ``given`` of a proof in which ``read`` is wrong only as a final read."""
     return f"that op {read.index} is a final read, which must see every write"
 
 

@@ -17,7 +17,7 @@ from hearsay.checker import symptoms
 from hearsay.checker.interface.base import Budget
 from hearsay.checker.interface.model import Model, object_key
 from hearsay.checker.linearizability.answer import SearchCounterexample
-from hearsay.checker.linearizability.explanation.explain import KIND, SOURCE
+from hearsay.checker.linearizability.explanation.explain import KIND
 from hearsay.checker.linearizability.search.breadth_first import IncrementalSearch
 from hearsay.checker.models.preparation import prepare_model
 from hearsay.checker.verdicts.verdict import Anomaly
@@ -173,7 +173,6 @@ def _anomaly(key: str, counterexample: SearchCounterexample) -> Anomaly:
     return Anomaly(
         kind=KIND,
         symptom=symptoms.impossible_symptom(counterexample.op),
-        source=SOURCE,
         evidence=(counterexample.op.index,),
         explanation=(
             f"{where}{describe_op(counterexample.op, clock, abridge)} is impossible:"

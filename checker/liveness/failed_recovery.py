@@ -6,7 +6,7 @@ The driver decides whether the system has recovered.  If not, it journals ``NotR
 from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
-from typing import Final, NamedTuple
+from typing import NamedTuple
 
 from hearsay.checker.verdicts.severity import Severity
 from hearsay.checker.verdicts.verdict import Anomaly
@@ -14,10 +14,6 @@ from hearsay.histories.calls.call import Code, Ok
 from hearsay.histories.cluster.event import Completed, Event, NotRecovered
 from hearsay.histories.cluster.log_lines import normalize_line
 from hearsay.histories.text.formatting import format_seconds, join_names, natural_key
-
-SURVIVAL_SOURCE: Final = (
-    "Ongaro 2014, section 3.9 (availability); Jepsen: a system must survive its faults"
-)
 
 
 class _Reason(NamedTuple):
@@ -36,7 +32,6 @@ def failed_recovery_anomaly(failure: NotRecovered, events: Sequence[Event]) -> A
         kind="never recovers",
         severity=Severity.OUTAGE,
         symptom=_symptom(failure),
-        source=SURVIVAL_SOURCE,
         explanation=_explain(failure, failed_calls),
         details=tuple(_details(failure, failed_calls)),
         at=failure.time,

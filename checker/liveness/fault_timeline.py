@@ -32,9 +32,6 @@ from hearsay.histories.cluster.fault_effects import Effect, effects_of
 from hearsay.histories.cluster.roles import Roles
 from hearsay.histories.op import FOREVER
 
-AVAILABILITY_SOURCE: Final = "Ongaro 2014, sections 3.9, 6.2, 9.6; Howard & Abraham 2020"
-"""The literature that says when a cluster must serve in spite of faults."""
-
 FAULT_ONSET_SLACK_NS: Final = SECOND // 2
 """A fault may act this long before its beginning is confirmed; a guess."""
 SETTLING_MIN_NS: Final = 2 * SECOND

@@ -12,7 +12,7 @@ from collections.abc import Iterator, Mapping, Sequence
 from itertools import permutations
 
 from hearsay.checker.liveness.cluster_state import Period, periods_of
-from hearsay.checker.liveness.fault_timeline import AVAILABILITY_SOURCE, FAULT_ONSET_SLACK_NS
+from hearsay.checker.liveness.fault_timeline import FAULT_ONSET_SLACK_NS
 from hearsay.checker.liveness.guarantee import Guarantee
 from hearsay.checker.raft.timeline import Point, SeriesByNode, cluster_timeline, value_at
 from hearsay.checker.verdicts.severity import Severity
@@ -73,7 +73,6 @@ def _anomaly(
     return Anomaly(
         kind="a node falls behind",
         severity=Severity.NODE_TROUBLE,
-        source=AVAILABILITY_SOURCE,
         explanation=f"{neighbor} had committed entry {committed.value} at"
         f" {format_seconds(committed.at)}; {limit_ns / 1e9:.1f} s later {node} had got only to"
         f" entry {reached}, although both were healthy and could reach each other",

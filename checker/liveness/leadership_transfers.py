@@ -109,7 +109,6 @@ def _anomaly(failures: Sequence[_Transfer]) -> Anomaly:
     return Anomaly(
         kind="leadership transfer failed",
         severity=Severity.NODE_TROUBLE,
-        source="Ongaro 2014, section 3.10",
         explanation=f"{len(failures)} transfers of leadership failed in a row, although no other"
         " fault was active and their targets had kept up",
         details=tuple(

@@ -5,7 +5,6 @@ from __future__ import annotations
 from collections.abc import Iterator, Mapping, Sequence
 from typing import Final
 
-from hearsay.checker.liveness.failed_recovery import SURVIVAL_SOURCE
 from hearsay.checker.verdicts.blame import Blame, possible_side_effect
 from hearsay.checker.verdicts.severity import Severity
 from hearsay.checker.verdicts.verdict import Anomaly, Inconclusive
@@ -88,7 +87,6 @@ def _find_data_losses(
             yield Anomaly(
                 kind="forgets",
                 severity=Severity.NODE_TROUBLE,
-                source=SURVIVAL_SOURCE,
                 explanation=f"{node} started at {format_seconds(boot.at)} without the data that it"
                 " had written, although no fault had removed or damaged that data",
                 at=boot.at,
@@ -108,7 +106,6 @@ def _assertion_anomaly(failure: AssertionFailed) -> Anomaly:
         kind="failed assertion",
         severity=Severity.NODE_TROUBLE,
         symptom=failure.message,
-        source="the system's own assertions",
         explanation=f"{failure.node} {failure.description}, {when}",
         details=(*details, *failure.context),
         at=failure.time,
@@ -128,7 +125,6 @@ def _death_anomaly(death: NodeDied, *, is_for_good: bool) -> Anomaly:
         kind="unexpected death",
         severity=Severity.OUTAGE if is_for_good else Severity.NODE_TROUBLE,
         symptom=_death_symptom(death),
-        source=SURVIVAL_SOURCE,
         explanation=explanation,
         details=death.last_lines,
         at=death.time,
@@ -168,7 +164,6 @@ def _alarm_anomaly(alarm: LogAlarm) -> Anomaly:
         kind="log alarm",
         severity=Severity.NODE_TROUBLE,
         symptom=normalize_line(message),
-        source="Logs.alarms",
         explanation=f"{alarm.node} logged a forbidden line at or before"
         f" {format_seconds(alarm.time)}: {message}",
         details=(f"the line matches {alarm.pattern!r}",),

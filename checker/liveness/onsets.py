@@ -16,15 +16,17 @@ from hearsay.checker.liveness.aftermath import sole_suspect
 from hearsay.checker.liveness.fault_timeline import FAULT_ONSET_SLACK_NS
 from hearsay.checker.liveness.replication_lag import MEMBER_LAGS, NEVER_CATCHES_UP
 from hearsay.checker.verdicts.causes import Cause
+from hearsay.checker.verdicts.proofs import ClientError, Outage, Span
+from hearsay.checker.verdicts.reasons import errors_of
 from hearsay.checker.verdicts.severity import Severity
-from hearsay.checker.verdicts.verdict import Anomaly, AnomalySpan, Inconclusive, Invalid, Verdict
+from hearsay.checker.verdicts.verdict import Anomaly, Inconclusive, Invalid, Verdict
 from hearsay.histories.calls.call import Ok
 from hearsay.histories.calls.op_classes import ops_by_class
 from hearsay.histories.history import FaultWindow, History
 from hearsay.histories.op import FOREVER, Op
 from hearsay.histories.text.formatting import format_seconds, join_names
 
-# These three numbers are guesses.
+# These numbers are guesses.
 _FAILURES_MIN: Final = 3
 """An onset needs this many failed calls in a row, because fewer may be chance."""
 
@@ -33,6 +35,9 @@ _MARGIN_NS: Final = SECOND
 
 When everything fails at once, chance decides within about this time which call is hit first.
 """
+
+_ERRORS_MAX: Final = 3
+"""An outage quotes this many different errors."""
 
 _SHOWN_AFTER_FAULT_NS: Final = 3 * SECOND
 """The report shows this much time after the fault ended, so that a failed restart is included."""
@@ -65,6 +70,11 @@ def fault_at_onset(faults: Sequence[FaultWindow], onset_ns: int) -> FaultWindow 
     """
     fault = sole_suspect(faults_around_onset(faults, onset_ns), faults, onset_ns)
     return fault if fault and began_at_onset(fault, onset_ns) else None
+
+
+def lasted_as_long(fault: FaultWindow, onset_ns: int, end_ns: int) -> bool:
+    """Return whether ``fault`` began when progress stopped, and ended when it resumed."""
+    return began_at_onset(fault, onset_ns) and abs(fault.ended - end_ns) <= _MARGIN_NS
 
 
 def began_at_onset(fault: FaultWindow, onset_ns: int) -> bool:
@@ -217,22 +227,32 @@ def _onset_of(label: str, ops: Sequence[Op], until_ns: int) -> _Onset | None:
 
 
 def _shown_from(onset: _Onset, anomaly: Anomaly, history: History, ending: str) -> Anomaly:
-    """Return ``anomaly`` with a headline that goes from ``onset`` to ``ending``, and a span."""
+    """Return ``anomaly`` with a headline that goes from ``onset`` to ``ending``, and its proof."""
     fault = fault_at_onset(history.faults, onset.at_ns)
+    span = _span_around(onset.at_ns, fault, end_ns=_end_ns(anomaly))
     return replace(
         anomaly,
         headline=f"{_describe_onset(onset, history)}, and {ending}",
         why=anomaly.explanation,
-        span=_span_around(onset.at_ns, fault, end_ns=_end_ns(anomaly)),
+        proof=Outage(span, _errors_during(onset, anomaly, history), anomaly.evidence),
     )
 
 
-def _span_around(onset_ns: int, fault: FaultWindow | None, *, end_ns: int) -> AnomalySpan:
+def _errors_during(onset: _Onset, anomaly: Anomaly, history: History) -> tuple[ClientError, ...]:
+    """Return the commonest errors of the calls from ``onset`` to the end of ``anomaly``."""
+    calls = [op for op in history.ops if onset.at_ns <= op.invoked <= _end_ns(anomaly)]
+    # While n0 is down, it refuses thousands of connections at once.  What decides is why n1 and n2
+    # did not serve their few calls.
+    at_nodes = errors_of(op for op in calls if op.node in anomaly.nodes)
+    return (at_nodes or errors_of(calls))[:_ERRORS_MAX]
+
+
+def _span_around(onset_ns: int, fault: FaultWindow | None, *, end_ns: int) -> Span:
     """Return a span that covers the onset and its ``fault``, but does not go beyond ``end_ns``."""
     if fault is None:
         ended_ns = min(onset_ns + _SHOWN_AFTER_FAULT_NS, end_ns)
-        return AnomalySpan(at_ns=onset_ns, began_ns=onset_ns, ended_ns=ended_ns)
-    return AnomalySpan(
+        return Span(at_ns=onset_ns, began_ns=onset_ns, ended_ns=ended_ns)
+    return Span(
         at_ns=max(onset_ns, fault.began),  # The marker never precedes the fault.
         began_ns=min(onset_ns, fault.began),
         ended_ns=min(max(onset_ns, fault.ended) + _SHOWN_AFTER_FAULT_NS, end_ns),

@@ -8,7 +8,7 @@ from __future__ import annotations
 from collections.abc import Iterator, Mapping, Sequence
 from typing import Final
 
-from hearsay.checker.liveness.failed_recovery import SURVIVAL_SOURCE, describe_recovery_timeout
+from hearsay.checker.liveness.failed_recovery import describe_recovery_timeout
 from hearsay.checker.verdicts.severity import Severity
 from hearsay.checker.verdicts.verdict import Anomaly
 from hearsay.histories.cluster.event import Event, FaultEnded, LagChecked
@@ -33,7 +33,6 @@ def lag_anomaly(
         kind=NEVER_CATCHES_UP,
         severity=Severity.NODE_TROUBLE,
         symptom=MEMBER_LAGS if has_lagging_member(check) else "",
-        source=SURVIVAL_SOURCE,
         explanation="the nodes did not catch up with each other"
         f" {describe_recovery_timeout(check.timeout_ns)}: {check.detail}",
         details=(*_describe_waits(check), *_describe_elections(traces)),

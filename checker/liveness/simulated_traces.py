@@ -16,7 +16,7 @@ from math import inf
 from typing import Final, NamedTuple
 
 from hearsay.checker.liveness.cluster_state import is_degradation
-from hearsay.checker.liveness.fault_timeline import AVAILABILITY_SOURCE, FaultTimeline
+from hearsay.checker.liveness.fault_timeline import FaultTimeline
 from hearsay.checker.raft.timeline import SeriesByNode, cluster_timeline, value_at
 from hearsay.checker.verdicts.severity import Severity
 from hearsay.checker.verdicts.verdict import Anomaly, Observations, Verdict, conclude
@@ -592,7 +592,6 @@ def _anomaly(
     return Anomaly(
         kind=kind,
         severity=Severity.NODE_TROUBLE,
-        source=AVAILABILITY_SOURCE,
         explanation=explanation,
         nodes=tuple(nodes),
         since=since,

@@ -33,7 +33,7 @@ from hearsay.checker.liveness.cluster_state import (
     is_degradation,
     periods_of,
 )
-from hearsay.checker.liveness.fault_timeline import AVAILABILITY_SOURCE, FAULT_ONSET_SLACK_NS
+from hearsay.checker.liveness.fault_timeline import FAULT_ONSET_SLACK_NS
 from hearsay.checker.liveness.guarantee import Guarantee
 from hearsay.checker.verdicts.causes import Cause
 from hearsay.checker.verdicts.severity import Severity
@@ -495,7 +495,6 @@ class StallChecker:
             f" {join_names(stall.nodes or ['the system'])}",
             symptom=stall.service or "",
             severity=Severity.DELAY,
-            source=AVAILABILITY_SOURCE,
             rule="a healthy, connected majority must serve reads and writes within"
             f" {self._guarantee.stall_max_ns / 1e9:g} s (stall_max_s)",
             hint=hint,

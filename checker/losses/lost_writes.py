@@ -417,7 +417,6 @@ class _KeyCheck:
                 writes = self._with_witnesses((first_writers[-1], second_writers[-1]))
                 yield anomaly(
                     "lasting-divergence",
-                    "Jepsen, final reads",
                     (*writes, first.op, second.op),
                     f"the final reads of {describe_key(self._key)} disagree:"
                     f" {_describe_read(first)}, and {_describe_read(second)}",
@@ -512,7 +511,7 @@ def _lost_value(steps: Sequence[Call | MicroOp], seen: Value) -> Value:
 
 def _describe_read(read: _Seen) -> str:
     where = f" at {read.op.node}" if read.op.node else ""
-    return f"process {read.op.process}{where} read {describe_value(read.value)}"
+    return f"{read.op.who}{where} read {describe_value(read.value)}"
 
 
 def _had_no_effect(op: Op) -> bool:

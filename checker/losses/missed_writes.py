@@ -20,8 +20,14 @@ from msgspec import Struct
 from hearsay.checker.interface.observations import being_final, elements_of, identities_of
 from hearsay.checker.symptoms import IMPOSSIBLE, LOST_WRITE
 from hearsay.checker.verdicts.anomaly_times import visible_at
+from hearsay.checker.verdicts.proofs import Operations, Transactions, indices_of
 from hearsay.checker.verdicts.severity import Severity
-from hearsay.checker.verdicts.verdict import Anomaly, AnomalySpan, Invalid, by_importance
+from hearsay.checker.verdicts.verdict import (
+    Anomaly,
+    Invalid,
+    by_importance,
+    with_proof_changed,
+)
 from hearsay.histories.calls.call import (
     UNREPORTED,
     Add,
@@ -145,24 +151,25 @@ class Miss(NamedTuple):
         value = describe_value(self.write.value)
         confirming_op = self.witness or write
         clock = time_formatter_for((confirming_op, read))
-        reader = "the same process" if read.process == write.process else f"process {read.process}"
+        reader = "the same process" if read.process == write.process else read.who
         verb, seen = self._verb_and_answer()
 
         how = "which was acknowledged"
         if self.witness is not None:
-            how = f"in a call whose effect process {confirming_op.process} saw"
+            how = f"in a call whose effect {confirming_op.who} saw"
         return Anomaly(
             LASTING_LOSS if is_lost else MISSED_WRITE,
-            f"process {write.process} {verb} {value} to {key}, {how} at"
+            f"{write.who} {verb} {value} to {key}, {how} at"
             f" {clock(confirming_op.completed)}, but {reader} read {seen} at"
             f" {clock(read.completed)}, in a call that began afterwards",
-            ops=(*self.sources, write, confirming_op, read),
             severity=Severity.LOSS if is_lost else Severity.WRONG_ANSWER,
-            source="Jepsen, final reads" if is_lost else "Herlihy & Wing 1990",
-            headline=f"{kind.value} on {key}: process {write.process}"
+            headline=f"{kind.value} on {key}: {write.who}"
             f" {verb} {value}, but {reader} later read {seen}",
-            culprit=read.index,
-            elements=(value,) if self.write.is_element else (),
+            proof=Operations(
+                indices_of((*self.sources, write, confirming_op, read)),
+                culprit=read.index,
+                elements=(value,) if self.write.is_element else (),
+            ),
         )
 
     def _verb_and_answer(self) -> tuple[str, str]:
@@ -178,7 +185,7 @@ class Miss(NamedTuple):
 
     def final_anomaly(self) -> Anomaly:
         """Describe a miss that is wrong only because its read is a final one."""
-        return replace(self.anomaly(_MissKind.LOST), given=being_final(self.read.op))
+        return with_proof_changed(self.anomaly(_MissKind.LOST), given=being_final(self.read.op))
 
 
 class _Shape(Enum):
@@ -238,7 +245,7 @@ def _shape_of(headline: Anomaly) -> _Shape:
         return _Shape.LONG
 
     # Any anomaly between transactions counts as a cycle, unless no missed write can cause it.
-    is_between_txns = headline.has_legend and op_count > 1
+    is_between_txns = isinstance(headline.proof, Transactions) and op_count > 1
     if is_between_txns and headline.kind not in _DIRTY_READS:
         return _Shape.CYCLE_OF_THREE if op_count > _SHORTEST_CYCLE else _Shape.CYCLE_OF_TWO
     return _Shape.SHORT_FROM_SEARCH if is_from_search else _Shape.DIRECT
@@ -266,19 +273,16 @@ def _proof_of_loss(history: History, lost: Sequence[Miss], *, in_real_time: bool
 
 
 def _sorted_before(proof: Anomaly, headline: Anomaly, history: History) -> Anomaly:
-    """Return ``proof`` with a time by which it is sorted before ``headline``, if it needs one.
+    """Return ``proof`` so that it is told before ``headline``, even if it showed later.
 
-    Equally severe anomalies are sorted by their ``at``.  Suppose that ``headline`` shows at 4 s,
-    and the read of the proof ends at 6 s.  The proof then gets an ``at`` of 1 ns before 4 s, only
-    to be sorted first.  It is still shown at 6 s, which goes into ``until`` and ``span``.
+    Equally severe anomalies are sorted by time.  But ``headline`` may show at 4 s, while the read
+    of its simpler proof ends at 6 s.
     """
     seen_ns = visible_at(proof, history) or 0
     headline_ns = visible_at(headline, history)
     if headline_ns is None or seen_ns < headline_ns or proof.severity is not headline.severity:
         return proof
-    began_ns = history.op(proof.evidence[0]).invoked
-    span = AnomalySpan(at_ns=seen_ns, began_ns=began_ns, ended_ns=seen_ns)
-    return replace(proof, at=headline_ns - 1, until=seen_ns, span=span)
+    return with_proof_changed(proof, replaces_ns=headline_ns)
 
 
 def with_proof(verdict: Invalid, proof: Anomaly, headline: Anomaly) -> Invalid:

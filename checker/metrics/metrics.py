@@ -3,13 +3,14 @@
 from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
-from dataclasses import dataclass, replace
+from dataclasses import dataclass
 from types import MappingProxyType
 from typing import Final
 
 from msgspec import Struct
 
 from hearsay.checker.verdicts.causes import Cause
+from hearsay.checker.verdicts.proofs import Operations, indices_of
 from hearsay.checker.verdicts.reasons import reasons_of
 from hearsay.checker.verdicts.severity import Severity
 from hearsay.checker.verdicts.verdict import (
@@ -100,10 +101,7 @@ def check_limits(
 
     found = []
     if too_few := exceeded.pop(AVAILABILITY, ""):
-        anomaly = Anomaly(
-            LIMIT_EXCEEDED, f"{too_few}.", symptom=AVAILABILITY, severity=Severity.DELAY
-        )
-        found.append(with_unanswered(anomaly, history))
+        found.append(_unavailable(too_few, history))
     if exceeded:  # One anomaly for all, since a summary shows only the first.
         message = "; ".join(exceeded.values())
         found.append(
@@ -137,24 +135,21 @@ def _describe_excess(limit: MetricLimit, metric: Metric) -> str:
     )
 
 
-def with_unanswered(anomaly: Anomaly, history: History) -> Anomaly:
-    """Add to the ``anomaly`` of a limit which calls did not succeed, where and why."""
+def _unavailable(shortfall: str, history: History) -> Anomaly:
+    """Return the anomaly that says, after ``shortfall``, which calls did not succeed and why."""
     unanswered = [op for op in history.ops if not isinstance(op.outcome, Ok)]
     examples, others = unanswered[:EXAMPLES_MAX], unanswered[EXAMPLES_MAX:]
     nodes = list_names({op.node for op in unanswered if op.node})
     where = f", at {nodes}" if nodes else ""
     commonest = reasons_of(history)[0]
     reason = commonest.text or commonest.outcome
-    return replace(
-        anomaly,
-        kind="unavailable",
-        explanation=(
-            f"{anomaly.explanation} {len(unanswered):,} of"
-            f" {format_count(len(history.ops), 'call')} did"
-            f" not succeed{where} (most often: {reason})."
-        ),
-        rule="the required share of all calls must succeed, during faults too",
-        evidence=tuple(op.index for op in examples),
-        given=f"the {len(others):,} more that did not succeed" if others else "the number of calls",
+    given = f"the {len(others):,} more that did not succeed" if others else "the number of calls"
+    return Anomaly(
+        "unavailable",
+        f"{shortfall}. {len(unanswered):,} of {format_count(len(history.ops), 'call')} did not"
+        f" succeed{where} (most often: {reason}).",
+        symptom=AVAILABILITY,
+        severity=Severity.DELAY,
+        proof=Operations(indices_of(examples), given=given),
         at=examples[0].invoked,
     )

@@ -8,6 +8,7 @@ from enum import Enum
 from typing import Final, Protocol
 
 from hearsay.checker.verdicts.log_diff import LogDiff
+from hearsay.checker.verdicts.proofs import NodeEvents, TwoLogs
 from hearsay.checker.verdicts.severity import Severity
 from hearsay.checker.verdicts.verdict import Anomaly, InvariantScope, Observations, Valid
 from hearsay.histories.cluster.trace import (
@@ -17,58 +18,49 @@ from hearsay.histories.cluster.trace import (
     Booted,
     Committed,
     NodeEvent,
-    describe_clients,
 )
 from hearsay.histories.cluster.trace_text import describe_event
 
-_PAPER = "Ongaro & Ousterhout 2014"
 _COMMITS: Final = "log and commit index, or committed events and one appended event for each entry"
 
 
 class Invariant(Enum):
-    """A rule that every run must obey; the value is (name, where it is defined).
+    """A rule that every run must obey; the value is its kind of anomaly.
 
     If one event breaks several rules, they are reported in the order of this enum. The rules on
     elections and commits come first, because breaking them causes the other violations.
     """
 
-    ELECTED = ("elected by a majority", f"{_PAPER}, section 5.2")
-    COMMIT_RULE = ("commit rule", f"{_PAPER}, section 5.4.2")
-    ELECTION_SAFETY = ("election safety", f"{_PAPER}, Figure 3: Election Safety")
-    LEADER_APPEND_ONLY = ("leader append-only", f"{_PAPER}, Figure 3: Leader Append-Only")
-    LOG_MATCHING = ("log matching", f"{_PAPER}, Figure 3: Log Matching")
-    LEADER_COMPLETENESS = ("leader completeness", f"{_PAPER}, Figure 3: Leader Completeness")
-    STATE_MACHINE_SAFETY = ("state-machine safety", f"{_PAPER}, Figure 3: State Machine Safety")
-    DETERMINISM = ("state-machine determinism", "Schneider 1990, section 2")
-    ONE_VOTE = ("one vote a term", f"{_PAPER}, section 5.2")
-    ELECTION_RESTRICTION = ("election restriction", f"{_PAPER}, section 5.4.1")
-    TERMS = ("terms never go back", f"{_PAPER}, section 5.1")
-    COMMIT_POINTS = ("commit points never go back", f"{_PAPER}, Figure 2: commitIndex")
-    COMMIT_IN_LOG = ("commit point within the log", f"{_PAPER}, Figure 2: AppendEntries, rule 5")
-    COMMITTED_AGREE = ("one committed log", f"{_PAPER}, section 5.4.3")
-    COMMITTED_KEPT = ("committed entries are never truncated", f"{_PAPER}, section 5.4.3")
-    APPLIED_COMMITTED = ("applied is a prefix of committed", f"{_PAPER}, Figure 2: lastApplied")
-    ACKNOWLEDGED_KEPT = ("acknowledged entries are kept", f"{_PAPER}, sections 5.3 and 8")
-    FRESH_READS = ("reads wait for earlier terms", "Ongaro 2014 (thesis), section 6.4")
-    EXACTLY_ONCE = ("exactly once", "Ongaro 2014 (thesis), section 6.3")
-    DURABLE_FIRST = ("durable before acknowledged", f"{_PAPER}, Figure 2: persistent state")
-    RECOVERY = ("recovery", "Ongaro 2014 (thesis), section 3.8")
-    SNAPSHOT = ("a snapshot equals the replayed log", "Ongaro 2014 (thesis), section 5.1")
-    NO_GAPS = ("log without gaps", f"{_PAPER}, section 5.3")
-    FROM_LEADERS = ("entries come from leaders", f"{_PAPER}, section 5")
-    TERM_BEGINS = ("a term begins with an election", f"{_PAPER}, section 5.1")
-    MEMBERSHIP = (
-        "one membership change at a time",
-        "Ongaro 2014 (thesis), section 4.1, as corrected in 2015",
-    )
+    ELECTED = "elected by a majority"
+    COMMIT_RULE = "commit rule"
+    ELECTION_SAFETY = "election safety"
+    LEADER_APPEND_ONLY = "leader append-only"
+    LOG_MATCHING = "log matching"
+    LEADER_COMPLETENESS = "leader completeness"
+    STATE_MACHINE_SAFETY = "state-machine safety"
+    DETERMINISM = "state-machine determinism"
+    ONE_VOTE = "one vote a term"
+    ELECTION_RESTRICTION = "election restriction"
+    TERMS = "terms never go back"
+    COMMIT_POINTS = "commit points never go back"
+    COMMIT_IN_LOG = "commit point within the log"
+    COMMITTED_AGREE = "one committed log"
+    COMMITTED_KEPT = "committed entries are never truncated"
+    APPLIED_COMMITTED = "applied is a prefix of committed"
+    ACKNOWLEDGED_KEPT = "acknowledged entries are kept"
+    FRESH_READS = "reads wait for earlier terms"
+    EXACTLY_ONCE = "exactly once"
+    DURABLE_FIRST = "durable before acknowledged"
+    RECOVERY = "recovery"
+    SNAPSHOT = "a snapshot equals the replayed log"
+    NO_GAPS = "log without gaps"
+    FROM_LEADERS = "entries come from leaders"
+    TERM_BEGINS = "a term begins with an election"
+    MEMBERSHIP = "one membership change at a time"
 
     @property
     def kind(self) -> str:
-        return self.value[0]
-
-    @property
-    def source(self) -> str:
-        return self.value[1]
+        return self.value
 
     @property
     def severity(self) -> Severity:
@@ -308,16 +300,14 @@ def _anomaly(invariant: Invariant, violation: _Violation) -> Anomaly:
 
     shown = violation.witnesses if violation.blamed is None else (violation.blamed,)
     times = [witness.at for witness in shown if witness.at is not None]
+    events = tuple((ref.node, ref.event) for ref in shown if isinstance(ref, TraceRef))
     return Anomaly(
         kind=invariant.kind,
         severity=invariant.severity,
-        source=invariant.source,
-        evidence=(),
-        explanation=describe_clients(violation.explanation),
+        explanation=violation.explanation,
         details=tuple(details),
-        logs=violation.logs,
         since=min(times, default=None),
         at=max(times, default=None),
         nodes=tuple(dict.fromkeys(witness.node for witness in shown)),
-        node_events=tuple((ref.node, ref.event) for ref in shown if isinstance(ref, TraceRef)),
+        proof=TwoLogs(events, logs=violation.logs) if violation.logs else NodeEvents(events),
     )

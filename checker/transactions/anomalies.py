@@ -24,55 +24,12 @@ from hearsay.checker.transactions.cycles.classes import EDGE_NAMES, CycleEdge
 from hearsay.checker.transactions.cycles.find import Cycle
 from hearsay.checker.transactions.describer import OTHER_READS, TxnDescriber
 from hearsay.checker.transactions.inference.base import Inferred
-from hearsay.checker.verdicts.verdict import Anomaly, Dependency
+from hearsay.checker.verdicts.proofs import Dependency, Operations, Transactions
+from hearsay.checker.verdicts.verdict import Anomaly
 from hearsay.histories.columns.txn_columns import TxnColumns
 from hearsay.histories.text.formatting import join_names
 from hearsay.histories.text.notation import describe_key
 
-_ADYA: Final = "Adya 1999"
-_ELLE: Final = "Kingsbury & Alvaro 2020"
-_CERONE: Final = "Cerone, Bernardi & Gotsman 2015"
-_BERENSON: Final = "Berenson et al. 1995"
-_BISWAS: Final = "Biswas & Enea 2019"
-_PAPADIMITRIOU: Final = "Papadimitriou 1979"
-_TERRY: Final = "Terry et al. 1994"
-
-CITATIONS: Final[Mapping[str, str]] = MappingProxyType(
-    {
-        "garbage-read": _ELLE,
-        "duplicate-elements": _ELLE,
-        "cyclic-versions": _ELLE,
-        "misordered-appends": _ELLE,
-        "dirty-update": _ELLE,
-        "incompatible-order": _ELLE,
-        "future-read": _ELLE,
-        "internal": _CERONE,
-        "PMP": "Bailis et al. 2013, predicate-many-preceders",
-        "fractured-read": "Bailis et al. 2014",
-        "observed-transaction-vanishes": "Bailis et al. 2013",
-        "write-conflict": _CERONE,
-        "causal-violation": _CERONE,
-        "prefix-violation": _CERONE,
-        "long-fork": "Sovran et al. 2011",
-        "no-atomic-order": _BISWAS,
-        "no-causal-order": _BISWAS,
-        "no-atomic-order-process": _BISWAS,
-        "no-causal-order-process": _BISWAS,
-        "missed-past-process": "Bouajjani et al. 2017",
-        "no-snapshot-order": _CERONE,
-        "no-snapshot-order-process": _CERONE,
-        "no-snapshot-order-realtime": _CERONE,
-        "no-serial-order": _PAPADIMITRIOU,
-        "no-serial-order-process": _PAPADIMITRIOU,
-        "no-serial-order-realtime": _PAPADIMITRIOU,
-        "lost-update": f"{_BERENSON}, P4",
-        "write-skew": f"{_BERENSON}, A5B; {_ADYA}, G2-item",
-        "monotonic-reads-violation": _TERRY,
-        "monotonic-writes-violation": _TERRY,
-        "read-your-writes-violation": _TERRY,
-        "writes-follow-reads-violation": _TERRY,
-    }
-)
 """The source that defines each anomaly; Adya (1999) defines those that are not listed."""
 
 _TITLES: Final[Mapping[str, str]] = MappingProxyType(
@@ -138,20 +95,20 @@ class Finding:
         given = self.given
         if self.is_example:
             given = given or "the other writes of the same values"
+        indices = tuple(sorted({int(inferred.columns.index[row]) for row in self.txns}))
+        cycle = tuple(
+            dependency_of(inferred.columns, edge, reason)
+            for edge, reason in zip(self.edges, self._reasons, strict=True)
+        )
+        proof: Operations | Transactions = Transactions(indices, cycle, given, self.elements)
+        if not (self.txns and self.details):  # No line names the transactions.
+            proof = Operations(indices, given=given, elements=self.elements)
         return Anomaly(
             kind=self.kind,
-            source=CITATIONS.get(self.kind.removesuffix("-predicate"), _ADYA),
-            evidence=tuple(sorted({int(inferred.columns.index[row]) for row in self.txns})),
             explanation=self.description,
-            details=(*self.details, self._describe_violation(kinds, models, proven)),
-            cycle=tuple(
-                dependency_of(inferred.columns, edge, reason)
-                for edge, reason in zip(self.edges, self._reasons, strict=True)
-            ),
-            elements=self.elements,
             headline=self.headline,
-            given=given,
-            has_legend=bool(self.txns and self.details),
+            details=(*self.details, self._describe_violation(kinds, models, proven)),
+            proof=proof,
         )
 
     @property

@@ -42,7 +42,7 @@ _STEPS_SHOWN: Final = 5
 """A transaction with more steps than this is shown with only its steps on the anomaly's keys."""
 
 OTHER_READS: Final = "the order of writes that the reads of other transactions show"
-"""The ``Anomaly.given`` of a proof that lists only some of the transactions that it rests on."""
+"""The ``given`` of a proof that lists only some of the transactions that it rests on."""
 
 _ASSUMED: Final = " (assuming that each key is sequential or linearizable)"
 

@@ -20,15 +20,15 @@ def with_anomaly_times(verdict: Verdict, history: History) -> Verdict:
 def visible_at(anomaly: Anomaly, history: History) -> int | None:
     """Return when ``anomaly`` became visible; ``None`` if that is unknown.
 
-    The result is ``anomaly.at`` if that is set, or else the completion time of the operation
-    ``anomaly.culprit``. Failing that, it is the latest completion among the operations in
+    The result is ``anomaly.at`` if that is set, or else the completion time of its
+    culprit. Failing that, it is the latest completion among the operations in
     ``anomaly.evidence``, or their latest invocation if none completed.
     """
     if anomaly.at is not None:
         return anomaly.at
     count = len(history.ops)
-    if anomaly.culprit is not None and anomaly.culprit < count:
-        completed = history.op(anomaly.culprit).completed
+    if (culprit := anomaly.culprit) is not None and culprit < count:
+        completed = history.op(culprit).completed
         if completed != FOREVER:
             return completed
     ops = [history.op(index) for index in anomaly.evidence if index < count]

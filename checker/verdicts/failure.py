@@ -5,17 +5,18 @@ For example, a client finds a write lost (the *headline*), because a leader lack
 
 The console, the report, a campaign's summaries and the generated tests all show a ``Failure``.
 
-An anomaly's *diagnosis* is its likely cause, and its *candidates* are the faults that may be that
-cause if none stands out. An *audit* checks a single step of a simulated node.
+An *audit* checks a single step of a simulated node.
 """
 
 from __future__ import annotations
 
+from collections.abc import Iterable
 from typing import Final
 
 from msgspec import Struct
 
-from hearsay.checker.verdicts.anomalies import headline_of, name_of_kind, rule_broken_by
+from hearsay.checker.verdicts.anomalies import headline_of, rule_of, title_of
+from hearsay.checker.verdicts.diagnosis import Diagnosis, sentences_of
 from hearsay.checker.verdicts.severity import Severity
 from hearsay.checker.verdicts.verdict import Anomaly, Invalid, by_time
 from hearsay.histories.text.formatting import format_count, join_sentences
@@ -33,6 +34,7 @@ class Failure(Struct, frozen=True, kw_only=True):
     """The anomalies that explain an invalid run, in the order in which they are told.
 
     Attributes:
+        verdict: All anomalies of the run, with their diagnoses.
         headline: The most severe anomaly, which is a harm to clients if there was any.
         invariant: The invariant that the nodes broke on the way to that harm, if any.
         step: The first wrong step of a node, if it came before the headline and is neither of the
@@ -40,6 +42,7 @@ class Failure(Struct, frozen=True, kw_only=True):
         others: The first anomaly of each further kind.
     """
 
+    verdict: Invalid
     headline: Anomaly
     invariant: Anomaly | None
     step: Anomaly | None
@@ -56,6 +59,10 @@ class Failure(Struct, frozen=True, kw_only=True):
         return self.invariant or self.headline
 
     @property
+    def rule(self) -> str:
+        return rule_for(self.rule_breaker, self.verdict.diagnosis_of(self.rule_breaker))
+
+    @property
     def cause(self) -> Anomaly:
         """Return the anomaly whose diagnosis is shown: the one nearest to the first mistake."""
         if self.step is not None:
@@ -63,21 +70,29 @@ class Failure(Struct, frozen=True, kw_only=True):
         # An invariant that only a poll found broken may have just a list of candidates.  The
         # answers to clients then date the failure better.
         invariant = self.invariant
-        if invariant is not None and _has_definite_cause(invariant):
+        if invariant is not None and _is_definite(self.verdict.diagnosis_of(invariant)):
             return invariant
         return self.headline
 
     @property
-    def diagnosis(self) -> str:
+    def diagnosis(self) -> Diagnosis:
+        return self.verdict.diagnosis_of(self.cause)
+
+    @property
+    def hint(self) -> str:
+        return hint_at(self.headline, self.verdict.diagnosis_of(self.headline))
+
+    @property
+    def summary_of_cause(self) -> str:
         """Return the cause in at most three sentences, without the last full stop; "" if unknown.
 
-        The last sentence introduces the candidates of ``cause``, if it has any.
+        The last sentence introduces the candidates of ``diagnosis``, if it has any.
         """
         if self.step is not None:
-            sentences = _wrong_step_sentences(self.step)
+            sentences = _wrong_step_sentences(self.step, self.diagnosis)
         else:
-            sentences = _diagnosis_sentences(self.cause)
-        introduction = _introduce_candidates(self.cause)
+            sentences = _diagnosis_sentences(self.cause, self.diagnosis)
+        introduction = _introduce_candidates(self.diagnosis)
         kept = _SENTENCES_MAX - 1 if introduction else _SENTENCES_MAX
         return join_sentences(*sentences[:kept], introduction)
 
@@ -118,28 +133,38 @@ def failure_of(verdict: Invalid) -> Failure:
     for anomaly in rest:
         by_text.setdefault(headline_of(anomaly), anomaly)
     others = tuple(anomaly for text, anomaly in by_text.items() if text not in shown)
-    return Failure(headline=headline, invariant=invariant, step=step, others=others)
+    return Failure(
+        verdict=verdict, headline=headline, invariant=invariant, step=step, others=others
+    )
 
 
-def rule_of(anomaly: Anomaly) -> str:
-    """Return the rule that ``anomaly`` breaks, with its name if it has one; "" if there is none."""
-    name = "linearizability" if anomaly.kind == "nonlinearizable" else anomaly.kind
-    rule = rule_broken_by(anomaly.kind)
-    if not rule:
-        return anomaly.rule
-    # A more specific rule is shown with the diagnosis. Without a diagnosis, it is shown here.
-    if anomaly.rule and not anomaly.diagnosis:
-        return anomaly.rule
-    return f"{rule} ({name})"
+def describe_cause(anomaly: Anomaly, diagnosis: Diagnosis) -> str:
+    """Return the whole ``diagnosis`` of ``anomaly``, which ends by introducing its candidates."""
+    sentences = _diagnosis_sentences(anomaly, diagnosis)
+    return join_sentences(*sentences, _introduce_candidates(diagnosis))
 
 
-def diagnosis_of(anomaly: Anomaly) -> str:
-    """Return the whole diagnosis of ``anomaly``, which ends by introducing its candidates."""
-    return join_sentences(*_diagnosis_sentences(anomaly), _introduce_candidates(anomaly))
+def rule_for(anomaly: Anomaly, diagnosis: Diagnosis) -> str:
+    """Return the rule to show.  A death, for one, breaks a rule only according to its diagnosis."""
+    if diagnosis.rule and not diagnosis.description:
+        return diagnosis.rule
+    return rule_of(anomaly) or diagnosis.rule
 
 
-def _has_definite_cause(anomaly: Anomaly) -> bool:
-    return bool(anomaly.diagnosis) and not anomaly.candidates
+def hint_at(anomaly: Anomaly, diagnosis: Diagnosis) -> str:
+    return diagnosis.hint or anomaly.hint
+
+
+def blamed_nodes(anomaly: Anomaly, diagnosis: Diagnosis) -> tuple[str, ...]:
+    """Return the nodes to show with ``anomaly``."""
+    if anomaly.evidence:
+        return anomaly.nodes or diagnosis.nodes
+    # The node on which a broken invariant shows has often only copied bad data from another.
+    return diagnosis.nodes or anomaly.nodes
+
+
+def _is_definite(diagnosis: Diagnosis) -> bool:
+    return bool(diagnosis.description) and not diagnosis.candidates
 
 
 def _repeats(anomaly: Anomaly, headline: Anomaly) -> bool:
@@ -165,66 +190,48 @@ def _first_wrong_step(
         # Raft's properties say what a wrong step leads to, so only other invariants can name one.
         steps = [anomaly for anomaly in rest if anomaly.severity is Severity.INVARIANT]
 
-    first_visible_ns = min(_visible_ns(shown) for shown in (headline, invariant) if shown)
+    first_visible_ns = min(shown.at or 0 for shown in (headline, invariant) if shown)
     earlier = (
         step for step in steps if step is not invariant and (step.at or 0) <= first_visible_ns
     )
     return min(earlier, key=by_time, default=None)
 
 
-def _visible_ns(anomaly: Anomaly) -> int:
-    """Return when ``anomaly`` showed, even if a diagnosis has moved its ``at``; 0 if unknown."""
-    return anomaly.until or anomaly.at or 0
-
-
 def _short_name(anomaly: Anomaly) -> str:
     if anomaly.kind == "nonlinearizable" and anomaly.symptom:
         return anomaly.symptom.replace("-", " ")
-    return name_of_kind(anomaly.kind)
+    return title_of(anomaly)
 
 
-def _diagnosis_sentences(anomaly: Anomaly) -> list[str]:
+def _diagnosis_sentences(anomaly: Anomaly, diagnosis: Diagnosis) -> list[str]:
     """Return the cause of ``anomaly``, with the rule that the cause breaks if that is another.
 
     For example: ["n0 voted twice", "but a node may vote only once"].
     """
-    cause, *details = anomaly.diagnosis.split(". ")
-    return _sentences(cause, _rule_of_diagnosis(anomaly), details)
+    rule = diagnosis.rule if diagnosis.rule != rule_for(anomaly, diagnosis) else ""
+    return _sentences(diagnosis.description, rule, diagnosis.remarks)
 
 
-def _wrong_step_sentences(anomaly: Anomaly) -> list[str]:
+def _wrong_step_sentences(anomaly: Anomaly, diagnosis: Diagnosis) -> list[str]:
     """Tell ``anomaly`` as the cause of a worse one.
 
     For example: ["the first wrong step: n0 voted twice", "but a node may vote only once"].
     """
-    details = anomaly.diagnosis.split(". ")
-    step = details.pop(0) if _diagnosis_names_earlier_mistake(anomaly) else anomaly.explanation
-    return _sentences(f"the first wrong step: {step}", anomaly.rule or rule_of(anomaly), details)
+    step, remarks = anomaly.explanation, sentences_of(diagnosis)
+    # Suppose that n1 commits too much, but its diagnosis names a rule that n0 broke in misleading
+    # it.  Then the first wrong step is that of n0.  An audit has seen the first one itself.
+    is_audit = anomaly.severity is Severity.WRONG_STEP
+    if diagnosis.description and diagnosis.rule and not is_audit:
+        step, remarks = diagnosis.description, diagnosis.remarks
+    return _sentences(f"the first wrong step: {step}", diagnosis.rule or rule_of(anomaly), remarks)
 
 
-def _diagnosis_names_earlier_mistake(anomaly: Anomaly) -> bool:
-    """Return whether the first wrong step is the one in the diagnosis, and not ``anomaly`` itself.
-
-    For example, n1 commits too much, but its diagnosis names a rule that n0 broke in misleading it.
-    """
-    if anomaly.severity is Severity.WRONG_STEP:
-        return False
-    cause, *_ = anomaly.diagnosis.split(". ")
-    return bool(cause and _rule_of_diagnosis(anomaly))
+def _sentences(cause: str, rule: str, remarks: Iterable[str]) -> list[str]:
+    return list(filter(None, (cause, f"but {rule}" if rule else "", *remarks)))
 
 
-def _rule_of_diagnosis(anomaly: Anomaly) -> str:
-    """Return the rule that the diagnosis names, or "" if that is shown anyway."""
-    return anomaly.rule if anomaly.rule != rule_of(anomaly) else ""
-
-
-def _sentences(cause: str, rule: str, details: list[str]) -> list[str]:
-    sentences = (*cause.split(". "), f"but {rule}" if rule else "", *details)
-    return [sentence for sentence in sentences if sentence]
-
-
-def _introduce_candidates(anomaly: Anomaly) -> str:
-    match anomaly.candidates:
+def _introduce_candidates(diagnosis: Diagnosis) -> str:
+    match diagnosis.candidates:
         case ():
             return ""
         case (_,):

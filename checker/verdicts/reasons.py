@@ -3,13 +3,16 @@
 from __future__ import annotations
 
 import re
-from collections import Counter
+from collections import Counter, defaultdict
 from collections.abc import Iterable, Iterator
 from dataclasses import dataclass
 from typing import Final
 
-from hearsay.histories.calls.call import Failed, Ok
+from hearsay.checker.verdicts.proofs import ClientError
+from hearsay.histories.calls.call import Failed, Indeterminate, Ok
 from hearsay.histories.history import History
+from hearsay.histories.op import Op
+from hearsay.histories.text.formatting import natural_key
 
 _VARYING: Final = re.compile(
     r"0x[0-9a-fA-F]+|\b[0-9a-fA-F]{8,}(?:-[0-9a-fA-F]+)*\b|\d+(?:[.:,]\d+)*"
@@ -38,7 +41,7 @@ def group_reasons(reasons: Iterable[Reason]) -> tuple[Reason, ...]:
     """
     groups: dict[tuple[str, str], Reason] = {}
     for reason in reasons:
-        normalized = _VARYING.sub("…", reason.text)
+        _, normalized = _group_of(reason)
         before = groups.get((reason.outcome, normalized))
         if before is None:
             groups[reason.outcome, normalized] = reason
@@ -49,8 +52,36 @@ def group_reasons(reasons: Iterable[Reason]) -> tuple[Reason, ...]:
     return tuple(sorted(groups.values(), key=lambda reason: -reason.count))
 
 
+def errors_of(ops: Iterable[Op]) -> tuple[ClientError, ...]:
+    """Return how those ``ops`` ended that did not succeed, and where; the commonest way first."""
+    counts = Counter((op.outcome, op.node) for op in ops if not isinstance(op.outcome, Ok))
+    reasons: list[Reason] = []
+    nodes = defaultdict[tuple[str, str], set[str]](set)
+    for (outcome, node), count in counts.items():
+        reasons.append(_reason(outcome, count))
+        nodes[_group_of(reasons[-1])].add(node)
+
+    return tuple(
+        ClientError(
+            reason.count,
+            reason.outcome,
+            reason.text,
+            tuple(sorted(nodes[_group_of(reason)] - {""}, key=natural_key)),
+        )
+        for reason in group_reasons(reasons)
+    )
+
+
+def _group_of(reason: Reason) -> tuple[str, str]:
+    return reason.outcome, _VARYING.sub("…", reason.text)
+
+
+def _reason(outcome: Failed | Indeterminate, count: int) -> Reason:
+    return Reason("failed" if isinstance(outcome, Failed) else "unknown", outcome.reason, count)
+
+
 def _reasons_in(history: History) -> Iterator[Reason]:
     # Millions of calls may end in the same few ways.
     unanswered = Counter(op.outcome for op in history.ops if not isinstance(op.outcome, Ok))
     for outcome, count in unanswered.items():
-        yield Reason("failed" if isinstance(outcome, Failed) else "unknown", outcome.reason, count)
+        yield _reason(outcome, count)

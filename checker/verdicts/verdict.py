@@ -4,45 +4,29 @@ from __future__ import annotations
 
 import re
 from collections import Counter
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import KW_ONLY, dataclass, field, replace
 from typing import Any, Final, TypeAlias, assert_never
 
-from msgspec import UNSET
+from msgspec import UNSET, structs
 
 from hearsay.checker.verdicts.causes import Cause, by_severity
+from hearsay.checker.verdicts.diagnosis import NO_DIAGNOSIS, Diagnosis
+from hearsay.checker.verdicts.kinds import kind_named
 from hearsay.checker.verdicts.log_diff import LogDiff
+from hearsay.checker.verdicts.proofs import (
+    Dependency,
+    NodeEvents,
+    Operations,
+    Outage,
+    Proof,
+    Transactions,
+    TwoLogs,
+)
 from hearsay.checker.verdicts.severity import Severity
 from hearsay.histories.cluster.trace import NodeEvent
 from hearsay.histories.op import Op
 from hearsay.histories.text.formatting import format_count_phrase
-
-
-@dataclass(frozen=True, slots=True, kw_only=True)
-class Dependency:
-    """An edge of a cycle: operation ``earlier`` must come before ``later``; ``why`` explains it.
-
-    ``kind`` is the edge's name in a dependency graph (ww, wr, rw, process, realtime), and ``key``
-    is the printed name of the object involved, if any.
-    """
-
-    earlier: int
-    later: int
-    kind: str
-    key: str
-    why: str
-
-
-@dataclass(frozen=True, slots=True)
-class AnomalySpan:
-    """The moment at which an anomaly is shown (``at_ns``), and the interval in which it arose.
-
-    All times are nanoseconds since the start of the run.
-    """
-
-    at_ns: int
-    began_ns: int
-    ended_ns: int
 
 
 @dataclass(frozen=True, slots=True)
@@ -61,87 +45,116 @@ class Anomaly:
     calls began, also those that failed or whose outcome is unknown.  It needs only ``kind``,
     ``explanation`` and ``ops``.  The first ten anomalies of each kind are shown, the rest counted.
 
+    An anomaly says what was observed.  Its likely cause is a ``Diagnosis``, which
+    ``Result.diagnosis_of`` returns.
+
     Attributes:
         kind: Its name in the literature ("nonlinearizable", "election safety").
+        explanation: One sentence for a person, naming processes, values and times.
+        ops: The operations that show it.  They are kept as ``evidence``.
+        evidence: The indices of the operations that show it, ascending; empty if none do.
         symptom: Tells apart different failures of one kind ("stale-read"), if there are any.  It
             must not vary with keys, values, nodes or times.  The checker's name, ``kind`` and
             ``symptom`` make up the *signature*, by which campaigns and shrinking know a failure.
         severity: How bad it is; the most severe anomaly of a run becomes its headline.
-        ops: The operations that show it.  They are kept as ``evidence``, by their indices.
-        source: The publication that defines it ("Herlihy & Wing 1990", "Raft, Figure 3").
-        evidence: Indices of the operations that suffice to show it, ascending; empty if node events
-            show it instead.
-        explanation: One sentence for a person, naming processes, values and times.
-        headline: The same in a few words, if ``explanation`` is too long for a title.
+        headline: ``explanation`` in a few words, if that is too long for a title.
         why: The reason why ``evidence`` is impossible, if ``headline`` does not give it.
-        diagnosis: The cause inside the cluster, as far as the run's records show it.
-        candidates: A line for each fault that may be the cause, if nothing singles out one.
-        hint: The likely mistake, if the anomaly looks like a common one.
-        rule: The broken rule according to ``diagnosis``, if more specific than the rule for
-            ``kind``.
         details: Extra lines for the report, such as the events involved or the possible states.
-        has_legend: True if ``details`` begin by naming the operations: "T1 = op 17, ...".
-        at: The time at which it became visible, in nanoseconds of the run. If the checker does not
-            set it, ``with_anomaly_times`` does; it stays ``None`` if the time is unknown.
+        hint: The likely mistake, if the anomaly looks like a common one.
+        rule: The rule that it breaks, for a kind of your own.
+        source: The publication that defines it ("Herlihy & Wing 1990"); a stock kind has its own.
+        at: The time at which it became visible, in nanoseconds of the run.  By default, that is
+            when the last of its operations was answered; it stays ``None`` if the time is unknown.
         since: The time at which the events that led to it began, if that is known.
-        until: The time at which it became visible, if a diagnosis has changed the field ``at`` to
-            the time of the cause.  For example, a vote at 3 s leads to a lost write at 9 s.  At
-            first ``at`` is 9 s; after the diagnosis, ``at`` is 3 s and ``until`` is 9 s.
-        span: The part of the run to show, if that is not the time around ``at``.  A stall, for
-            example, is certain only when a time-out ends, but is shown where it began.
         nodes: The nodes whose events show it.
-        node_events: These events of their traces, each with its node.
-        culprit: The first operation whose answer cannot be explained.
-        order: A valid order of the operations answered before the culprit; a long order is cut down
-            to its last operations.
-        given: What else the proof needs besides ``evidence``, such as "the answers before them".
-        is_proof: False if ``evidence`` may only point to the anomaly, as with a user's checker.
-        cycle: Dependencies that form a cycle, each beginning where the one before it ends.
-        elements: The elements of a list or set that are missing or differ, printed. Long answers
-            are shown around them; by default, around those that ``evidence`` adds or removes.
-        logs: Excerpts of two logs that should agree, for a broken invariant of a replicated log.
+        proof: What reports draw: operations, transactions, an outage, nodes' events or two logs.
+            It follows from ``ops``, and is ``None`` if only ``details`` show the anomaly.
     """
 
     kind: str
     explanation: str
     _: KW_ONLY
-    # This is only an argument: ``__post_init__`` moves it into ``evidence``.  It is no ``InitVar``,
+    # This is only an argument: ``__post_init__`` moves it into ``proof``.  It is no ``InitVar``,
     # because msgspec could not decode that.
     ops: Any = field(default=UNSET, repr=False)
+    evidence: tuple[int, ...] = ()
     symptom: str = ""
     severity: Severity = Severity.WRONG_ANSWER
-    source: str = ""
-    evidence: tuple[int, ...] = ()
+    headline: str = ""
+    why: str = ""
     details: tuple[str, ...] = ()
+    hint: str = ""
+    rule: str = ""
+    source: str = ""
     at: int | None = None
     since: int | None = None
     nodes: tuple[str, ...] = ()
-    node_events: tuple[tuple[str, NodeEvent], ...] = ()
-    culprit: int | None = None
-    order: tuple[int, ...] = ()
-    cycle: tuple[Dependency, ...] = ()
-    elements: tuple[str, ...] = ()
-    logs: LogDiff | None = None
-    given: str = ""
-    is_proof: bool = True
-    headline: str = ""
-    why: str = ""
-    diagnosis: str = ""
-    candidates: tuple[str, ...] = ()
-    hint: str = ""
-    has_legend: bool = False
-    rule: str = ""
-    until: int | None = None
-    span: AnomalySpan | None = None
+    proof: Proof | None = None
 
     def __post_init__(self) -> None:
-        if self.ops is UNSET:
-            return
-        indices = {getattr(op, "index", None) for op in self.ops}
-        if not all(isinstance(index, int) for index in indices):
-            raise TypeError(f"ops is {self.ops!r:.60}, not a list of the history's operations")
-        object.__setattr__(self, "evidence", tuple(sorted({*self.evidence, *indices})))
-        object.__setattr__(self, "ops", UNSET)
+        cited = _indices_of(self.evidence, () if self.ops is UNSET else self.ops)
+        proof = self.proof
+        if isinstance(proof, Operations | Transactions | Outage):
+            # ``dataclasses.replace`` may give other operations for a proof that has some.
+            proof = structs.replace(proof, indices=cited or proof.indices)
+            cited = proof.indices
+        elif proof is None and cited:
+            proof = Operations(cited)
+
+        settled = {
+            "ops": UNSET,
+            "proof": proof,
+            "evidence": cited,
+            "source": self.source or kind_named(self.kind).source,
+            # A user may pass lists, but diagnoses are looked up by their anomalies.
+            "details": tuple(self.details),
+            "nodes": tuple(self.nodes),
+        }
+        for name, value in settled.items():
+            object.__setattr__(self, name, value)
+
+    @property
+    def culprit(self) -> int | None:
+        """The first operation whose answer cannot be explained, if the proof names one."""
+        return self.proof.culprit if isinstance(self.proof, Operations) else None
+
+    @property
+    def given(self) -> str:
+        """What the proof needs besides ``evidence``, such as "the answers before them"."""
+        return self.proof.given if isinstance(self.proof, Operations | Transactions) else ""
+
+    @property
+    def elements(self) -> tuple[str, ...]:
+        """The elements of a list or set that are missing or differ, printed."""
+        return self.proof.elements if isinstance(self.proof, Operations | Transactions) else ()
+
+    @property
+    def cycle(self) -> tuple[Dependency, ...]:
+        """The dependencies of the proof, if they form a cycle."""
+        return self.proof.cycle if isinstance(self.proof, Transactions) else ()
+
+    @property
+    def node_events(self) -> tuple[tuple[str, NodeEvent], ...]:
+        """The events of the nodes' traces that the proof cites, each with its node."""
+        return self.proof.events if isinstance(self.proof, NodeEvents) else ()
+
+    @property
+    def logs(self) -> LogDiff | None:
+        """The excerpts of two logs that should agree, if those are the proof."""
+        return self.proof.logs if isinstance(self.proof, TwoLogs) else None
+
+
+def _indices_of(indices: Iterable[int], ops: Any) -> tuple[int, ...]:
+    cited: set[Any] = {*indices, *(getattr(op, "index", None) for op in ops)}
+    if not all(isinstance(index, int) for index in cited):
+        raise TypeError(f"ops is {ops!r:.60}, not a list of the history's operations")
+    return tuple(sorted(cited))
+
+
+def with_proof_changed(anomaly: Anomaly, **changes: Any) -> Anomaly:
+    """Return ``anomaly`` with other fields in its proof; this is for the checker that builds it."""
+    assert anomaly.proof is not None, "only a proof can be changed"
+    return replace(anomaly, evidence=(), proof=structs.replace(anomaly.proof, **changes))
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -220,6 +233,7 @@ class Invalid:
     that were found but left out of ``anomalies``. ``loss`` counts what is gone for good, if
     anything: "57 of 738 acknowledged additions lost". ``undecided`` says why another part of the
     history could not be checked, and so may have further anomalies; it is not stored with a run.
+    ``diagnoses`` has the likely cause of each anomaly for which one was found.
     """
 
     anomalies: tuple[Anomaly, ...]
@@ -228,9 +242,13 @@ class Invalid:
     loss: str = ""
     scope: InvariantScope | None = None
     undecided: Inconclusive | None = field(default=None, compare=False)
+    diagnoses: Mapping[Anomaly, Diagnosis] = frozendict()
 
     def __post_init__(self) -> None:
         assert self.anomalies, "an invalid verdict needs at least one anomaly"
+
+    def diagnosis_of(self, anomaly: Anomaly) -> Diagnosis:
+        return self.diagnoses.get(anomaly, NO_DIAGNOSIS)
 
 
 @dataclass(frozen=True, slots=True, init=False)
@@ -372,6 +390,7 @@ def combine(verdicts: Iterable[Verdict]) -> Verdict:
     unknowns: list[Inconclusive] = []
     valid: list[Valid] = []
     notes: list[str] = []
+    diagnoses: dict[Anomaly, Diagnosis] = {}
     omitted, loss = 0, ""
     for verdict in verdicts:
         match verdict:
@@ -380,6 +399,7 @@ def combine(verdicts: Iterable[Verdict]) -> Verdict:
             case Invalid(anomalies=found, note=note, more=more):
                 anomalies.extend(found)
                 notes.append(note)
+                diagnoses.update(verdict.diagnoses)
                 omitted += more
                 loss = loss or verdict.loss
                 if verdict.undecided:
@@ -391,9 +411,14 @@ def combine(verdicts: Iterable[Verdict]) -> Verdict:
 
     worst_unknown = min(unknowns, key=lambda unknown: by_severity(unknown.cause), default=None)
     if anomalies:
-        ordered = tuple(sorted(anomalies, key=by_importance))
-        note = _join_notes(*notes)
-        return Invalid(ordered, note=note, more=omitted, loss=loss, undecided=worst_unknown)
+        return Invalid(
+            tuple(sorted(anomalies, key=by_importance)),
+            note=_join_notes(*notes),
+            more=omitted,
+            loss=loss,
+            undecided=worst_unknown,
+            diagnoses=frozendict(diagnoses),
+        )
     return worst_unknown or _combine_valid(valid)
 
 
@@ -418,6 +443,8 @@ def by_time(anomaly: Anomaly) -> tuple[bool, int, bool, int, int]:
     earlier ``since``. Anomalies without a time come last.
     """
     at = anomaly.at or 0
+    if isinstance(anomaly.proof, Operations) and anomaly.proof.replaces_ns is not None:
+        at = anomaly.proof.replaces_ns - 1
     since = at if anomaly.since is None else anomaly.since
     return anomaly.at is None, at, bool(anomaly.evidence), len(anomaly.nodes), since
 

@@ -10,11 +10,7 @@ from pathlib import Path
 from pkgutil import resolve_name
 from typing import Any, Final
 
-from hearsay.analysis.diagnosis.diagnosis import (
-    Diagnosis,
-    diagnose_by_faults,
-    diagnose_by_messages,
-)
+from hearsay.analysis.diagnosis.diagnosis import diagnose_by_faults, diagnose_by_messages
 from hearsay.analysis.diagnosis.messages import NO_MESSAGES, Messages, recorded_messages
 from hearsay.analysis.diagnosis.node_states import NodeStates
 from hearsay.analysis.traces import read_run_traces
@@ -24,6 +20,7 @@ from hearsay.base.user_errors import call_with_watchdog, user_error_in, wrap_use
 from hearsay.checker.interface.base import Budget
 from hearsay.checker.losses.missed_writes import lost_addition
 from hearsay.checker.raft.timeline import cluster_timeline
+from hearsay.checker.verdicts.diagnosis import Diagnosis
 from hearsay.checker.verdicts.verdict import Anomaly, Verdict
 from hearsay.histories.cluster.event import Event
 from hearsay.histories.cluster.observation import Leading

@@ -10,7 +10,8 @@ from hearsay.analysis.diagnosis.messages import NO_MESSAGES, Messages
 from hearsay.checker.metrics.metrics import Metric
 from hearsay.checker.raft.timeline import ClusterTimeline
 from hearsay.checker.verdicts.anomaly_times import visible_at
-from hearsay.checker.verdicts.verdict import Anomaly, AnomalySpan, Verdict
+from hearsay.checker.verdicts.proofs import Outage, Span
+from hearsay.checker.verdicts.verdict import Anomaly, Invalid, Verdict
 from hearsay.histories.calls.call import Call, Txn, key_of
 from hearsay.histories.calls.keys import keys_of
 from hearsay.histories.cluster.event import Note
@@ -93,25 +94,32 @@ def number_faults(faults: Iterable[FaultWindow]) -> Iterator[tuple[int, FaultWin
         yield position if fault.number is None else fault.number, fault
 
 
-def span_of(anomaly: Anomaly, history: History) -> AnomalySpan | None:
+def span_of(anomaly: Anomaly, history: History) -> Span | None:
     """Return when ``anomaly`` happened; ``None`` if no node event or operation dates it."""
-    if anomaly.span is not None:
-        return anomaly.span
+    if isinstance(anomaly.proof, Outage):  # It is certain only at its end, but shown at its onset.
+        return anomaly.proof.onset
     at = visible_at(anomaly, history)
     if at is None:
         return None
 
-    op_indexes = set(anomaly.evidence)
-    if anomaly.culprit is not None:
-        op_indexes.add(anomaly.culprit)
-    ops = [history.op(index) for index in sorted(op_indexes) if index < len(history.ops)]
+    ops = [history.op(index) for index in anomaly.evidence if index < len(history.ops)]
     completions = [op.completed for op in ops if op.completed != FOREVER]
-
     since = at if anomaly.since is None else anomaly.since
     began = min([at, since, *(op.invoked for op in ops)])
-    return AnomalySpan(
-        at_ns=at, began_ns=began, ended_ns=max([at, anomaly.until or at, *completions])
-    )
+    return Span(at_ns=at, began_ns=began, ended_ns=max([at, *completions]))
+
+
+def span_of_cause(anomaly: Anomaly, verdict: Invalid, history: History) -> Span | None:
+    """Return the span of ``anomaly`` from the step that its diagnosis tells, if that has a time.
+
+    For example, a vote at 3 s leads to a lost write at 9 s.  The moment to show is 3 s.
+    """
+    span, cause_ns = span_of(anomaly, history), verdict.diagnosis_of(anomaly).at
+    if span is None or cause_ns is None:
+        return span
+    if isinstance(anomaly.proof, Outage) and span.at_ns < cause_ns:
+        return span  # The stall began even earlier than the diagnosis knows.
+    return Span(cause_ns, min(cause_ns, span.began_ns), max(cause_ns, span.ended_ns))
 
 
 def keys_in(call: Call) -> tuple[str, ...]:

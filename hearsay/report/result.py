@@ -15,6 +15,7 @@ from hearsay.base.printable import printable
 from hearsay.checker.interface.base import Checker
 from hearsay.checker.metrics.metrics import Metric
 from hearsay.checker.transactions.checker import TransactionChecker
+from hearsay.checker.verdicts.diagnosis import NO_DIAGNOSIS, Diagnosis
 from hearsay.checker.verdicts.signature import signatures
 from hearsay.checker.verdicts.verdict import Anomaly, Invalid, Verdict, combine
 from hearsay.histories.cluster.event import Event
@@ -105,6 +106,11 @@ class Result:
     def exit_code(self) -> ExitCode:
         """The command's exit code: 0 valid, 1 invalid, 3 inconclusive, 4 if Hearsay failed."""
         return exit_code_of(self.overall)
+
+    def diagnosis_of(self, anomaly: Anomaly) -> Diagnosis:
+        """Return the likely cause of one of the `anomalies`; it is empty if none is known."""
+        overall = self.overall
+        return overall.diagnosis_of(anomaly) if isinstance(overall, Invalid) else NO_DIAGNOSIS
 
     def to_json(self) -> str:
         """Return the verdict of each checker with its evidence, as `--json` prints it."""

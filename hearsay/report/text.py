@@ -10,8 +10,10 @@ from typing import Final, assert_never
 from hearsay.base.printable import printable
 from hearsay.checker.inconclusive.fault_outcomes import fault_outcomes
 from hearsay.checker.metrics.metrics import Metric
-from hearsay.checker.verdicts.anomalies import caption_of, headline_of, name_of_kind
-from hearsay.checker.verdicts.failure import diagnosis_of, failure_of, rule_of
+from hearsay.checker.verdicts.anomalies import caption_of, headline_of, title_of
+from hearsay.checker.verdicts.diagnosis import Diagnosis
+from hearsay.checker.verdicts.failure import describe_cause, failure_of, hint_at, rule_for
+from hearsay.checker.verdicts.proofs import Outage, Transactions
 from hearsay.checker.verdicts.reasons import Reason
 from hearsay.checker.verdicts.signature import by_signature, signature_of
 from hearsay.checker.verdicts.verdict import (
@@ -28,10 +30,18 @@ from hearsay.checker.verdicts.verdict import (
 from hearsay.histories.cluster.event import Event
 from hearsay.histories.cluster.log_lines import fatal_line
 from hearsay.histories.history import History
+from hearsay.histories.op import Op
 from hearsay.histories.text.formatting import format_count
 from hearsay.histories.text.notation import describe_extra, describe_op, time_formatter_for
 from hearsay.report.log_diff import log_diff_lines
-from hearsay.report.wording import as_sentence, relevant_elements, shorten, value_formatter
+from hearsay.report.wording import (
+    as_sentence,
+    concurrent_writes,
+    describe_error,
+    relevant_elements,
+    shorten,
+    value_formatter,
+)
 
 COLOURS: Final = {"valid": "green", "invalid": "red", "inconclusive": "yellow"}
 
@@ -112,18 +122,17 @@ def failure_lines(
     if invariant := failure.invariant:
         lines.append(f"  Broken invariant: {printable(as_sentence(headline_of(invariant)))}")
         lines += _two_logs_lines(invariant)
-    lines += _cause_lines(
-        failure.rule_breaker, failure.diagnosis, failure.cause.candidates, failure.headline.hint
-    )
+    lines += _cause_lines(failure.rule, failure.summary_of_cause, failure.diagnosis, failure.hint)
 
     others = filter(None, (*map(headline_of, failure.told_in_full), failure.summary_of_rest))
     lines += (_elide_middle(f"  Also: {printable(as_sentence(text))}") for text in others)
     # The other anomalies may break weaker isolation levels than the headline does.
-    is_about_isolation = failure.headline.has_legend
+    is_about_isolation = isinstance(failure.headline.proof, Transactions)
     if failure.others and is_about_isolation and overall.note:
         lines.append(f"  In all, {printable(overall.note)}.")
 
-    is_diagnosis_cut = failure.diagnosis != diagnosis_of(failure.headline)
+    whole_diagnosis = describe_cause(failure.headline, overall.diagnosis_of(failure.headline))
+    is_diagnosis_cut = failure.summary_of_cause != whole_diagnosis
     has_more_anomalies = len(overall.anomalies) > 1
     if explain and (has_more_anomalies or is_proof_cut or is_diagnosis_cut):
         lines.append(f"more    {explain}")
@@ -133,7 +142,8 @@ def failure_lines(
 def _short_anomaly_lines(anomaly: Anomaly, history: History, shown_max: int) -> Iterator[str]:
     if anomaly.why:
         yield f"  {printable(as_sentence(anomaly.why))}"
-    if anomaly.has_legend:
+    yield from _error_lines(anomaly)
+    if isinstance(anomaly.proof, Transactions):
         # Its ``details`` are the steps of the proof, and replace the list of operations.  They get
         # twice the room, because a proof that lacks a step proves nothing.
         yield f"  {caption_of(anomaly)}:"
@@ -151,20 +161,27 @@ def _short_anomaly_lines(anomaly: Anomaly, history: History, shown_max: int) -> 
         yield f"  {printable(as_sentence(anomaly.explanation))}"
 
 
+def _error_lines(anomaly: Anomaly) -> Iterator[str]:
+    if isinstance(anomaly.proof, Outage) and anomaly.proof.errors:
+        yield "  What the clients got:"
+        yield from (_indented(describe_error(error)) for error in anomaly.proof.errors)
+
+
 def _two_logs_lines(anomaly: Anomaly) -> Iterator[str]:
     if anomaly.logs is not None:
         yield f"  {_LOGS_CAPTION}"
         yield from map(_indented, log_diff_lines(anomaly.logs))
 
 
-def _cause_lines(
-    broken: Anomaly, diagnosis: str, candidates: Sequence[str], hint: str
-) -> Iterator[str]:
-    if rule := rule_of(broken):
+def _cause_lines(rule: str, cause: str, diagnosis: Diagnosis, hint: str) -> Iterator[str]:
+    if rule:
         yield f"  The rule: {printable(rule)}."
-    if diagnosis:
-        yield f"  Diagnosis: {printable(diagnosis)}{':' if candidates else '.'}"
-    yield from map(_indented, candidates)
+    if cause:
+        yield f"  Diagnosis: {printable(cause)}{':' if diagnosis.candidates else '.'}"
+    yield from map(_indented, diagnosis.candidates)
+    if diagnosis.log_lines:
+        yield "  The nodes logged:"
+        yield from map(_indented, diagnosis.log_lines)
     if hint:
         yield f"  Hint: {printable(hint)}."
 
@@ -179,8 +196,9 @@ def explanation_lines(verdicts: Mapping[str, Verdict], history: History) -> Iter
     The first violation of each kind is shown in full.  If all checks are valid, yield each
     checker's note instead.  The overall verdict is left out: the caller prints it.
     """
-    yield from _invalid_lines(verdicts, history)
     overall = combine(verdicts.values())
+    if isinstance(overall, Invalid):
+        yield from _invalid_lines(verdicts, overall, history)
     for name, verdict in verdicts.items():
         match verdict:
             case Valid(note=note):
@@ -234,9 +252,13 @@ def describe_scope(verdict: Verdict) -> list[str]:
     return [held, f"Not checked: {'; '.join(missing)}."]
 
 
-def _invalid_lines(verdicts: Mapping[str, Verdict], history: History) -> Iterator[str]:
+def _invalid_lines(
+    verdicts: Mapping[str, Verdict], overall: Invalid, history: History
+) -> Iterator[str]:
     for signature, (first, *others) in by_signature(verdicts).items():
-        yield from _full_anomaly_lines(signature.checker, first, history)
+        yield from _full_anomaly_lines(
+            signature.checker, first, overall.diagnosis_of(first), history
+        )
         if others:
             yield f"  And {len(others):,} more like it (--json prints their evidence):"
         summaries = dict.fromkeys(headline_of(other) for other in others)
@@ -244,17 +266,23 @@ def _invalid_lines(verdicts: Mapping[str, Verdict], history: History) -> Iterato
             yield _elide_middle(f"    {summary}")
 
 
-def _full_anomaly_lines(checker: str, anomaly: Anomaly, history: History) -> Iterator[str]:
+def _full_anomaly_lines(
+    checker: str, anomaly: Anomaly, diagnosis: Diagnosis, history: History
+) -> Iterator[str]:
     source = anomaly.source and f" ({anomaly.source})"
-    yield f"{name_of_kind(anomaly.kind)}{source}, found by the checker {checker!r}:"
+    yield f"{title_of(anomaly)}{source}, found by the checker {checker!r}:"
     yield f"  {anomaly.explanation}"
     yield f"  (the signature: {signature_of(checker, anomaly)})"
-    details_are_proof = anomaly.has_legend
+    yield from _error_lines(anomaly)
+    details_are_proof = isinstance(anomaly.proof, Transactions)
     if anomaly.evidence and not details_are_proof:
         yield f"  {caption_of(anomaly)}:"
         yield from _evidence_lines(anomaly, history)
     yield from _two_logs_lines(anomaly)
-    yield from _cause_lines(anomaly, diagnosis_of(anomaly), anomaly.candidates, anomaly.hint)
+    cause = describe_cause(anomaly, diagnosis)
+    yield from _cause_lines(
+        rule_for(anomaly, diagnosis), cause, diagnosis, hint_at(anomaly, diagnosis)
+    )
     if anomaly.details:
         yield f"  {caption_of(anomaly)}:" if details_are_proof else "  Details:"
     # A truncated proof proves nothing.
@@ -288,17 +316,28 @@ def _excerpt(details: Sequence[str], shown_max: int) -> Iterator[str]:
 def _evidence_lines(
     anomaly: Anomaly, history: History, shown_max: int = _EVIDENCE_OPS_MAX
 ) -> Iterator[str]:
-    """Yield the operations that prove an anomaly; if there are many, omit the middle ones."""
+    """Yield the operations that prove an anomaly, and then the concurrent writes.
+
+    Of many operations, the middle ones are omitted.
+    """
     ops = [history.op(index) for index in anomaly.evidence]
     elements = relevant_elements(anomaly, history)
     omitted = max(0, len(ops) - shown_max)
     shown = [*ops[:_EVIDENCE_FIRST], *ops[_EVIDENCE_FIRST + omitted :]]
-    clock = time_formatter_for(shown)
+    caption, concurrent = concurrent_writes(anomaly, history)
+    clock = time_formatter_for([*shown, *concurrent])
+
+    def describe(op: Op) -> str:
+        line = f"    op {op.index}: {describe_op(op, clock, value_formatter(op, elements))}"
+        return _elide_middle(line) + printable(describe_extra(op))
+
     for position, op in enumerate(shown):
         if omitted and position == _EVIDENCE_FIRST:
             yield f"    ... {format_count(omitted, 'more operation')}, then"
-        line = f"    op {op.index}: {describe_op(op, clock, value_formatter(op, elements))}"
-        yield _elide_middle(line) + printable(describe_extra(op))
+        yield describe(op)
+    if concurrent:
+        yield f"  {caption}:"
+        yield from map(describe, concurrent)
 
 
 def _elide_middle(line: str, width_max: int = _SUMMARY_CHARS_MAX) -> str:

@@ -12,13 +12,21 @@ from typing import Final
 
 from hearsay.base.printable import printable
 from hearsay.base.units import SECOND
+from hearsay.checker.verdicts.concurrent_writes import wrong_answer_of
+from hearsay.checker.verdicts.proofs import ClientError, Operations
 from hearsay.checker.verdicts.verdict import Anomaly
 from hearsay.histories.calls.call import Call, MicroOp, Outcome, Txn
 from hearsay.histories.history import History
 from hearsay.histories.op import FOREVER, Op
 from hearsay.histories.text import notation
 from hearsay.histories.text.abridging import NAMED_MAX, abridge
-from hearsay.histories.text.formatting import capitalize, describe_duration, join_names
+from hearsay.histories.text.formatting import (
+    capitalize,
+    describe_duration,
+    format_count,
+    join_names,
+    list_names,
+)
 from hearsay.histories.text.printed_steps import changed_elements
 
 TEXT_MAX: Final = 200
@@ -67,6 +75,24 @@ def relevant_elements(anomaly: Anomaly, history: History) -> tuple[str, ...]:
     ops = (history.op(index) for index in anomaly.evidence if index < len(history.ops))
     changed = dict.fromkeys(element for op in ops for element in changed_elements(op.call))
     return anomaly.elements or (tuple(changed) if len(changed) <= NAMED_MAX else ())
+
+
+def describe_error(error: ClientError) -> str:
+    """Return a line such as "2,534 failed at n0 and n1: the gate is shut"."""
+    where = f" at {list_names(error.nodes)}" if error.nodes else ""
+    ending = "failed" if error.outcome == "failed" else "ended without an answer"
+    reason = f": {printable(error.text)}" if error.text else ""
+    return f"{format_count(error.count, 'call')} {ending}{where}{reason}"
+
+
+def concurrent_writes(anomaly: Anomaly, history: History) -> tuple[str, list[Op]]:
+    """Return a caption, and the other writes that were under way during the wrong answer."""
+    answer = wrong_answer_of(anomaly, history)
+    if answer is None or not isinstance(anomaly.proof, Operations):
+        return "", []
+    ops = [history.op(index) for index in anomaly.proof.concurrent if index < len(history.ops)]
+    writes = "This write was" if len(ops) == 1 else "These writes were"
+    return f"{writes} under way during op {answer.index}", ops
 
 
 def value_formatter(op: Op, elements: Sequence[str]) -> notation.ValueFormatter:

@@ -4,11 +4,9 @@ from __future__ import annotations
 
 import errno
 from collections.abc import Mapping, Sequence
-from dataclasses import dataclass, replace
-from functools import partial
+from dataclasses import dataclass
 from typing import Final
 
-from hearsay.analysis.diagnosis.diagnosis import Diagnosis, add_diagnoses
 from hearsay.analysis.diagnosis.messages import Messages
 from hearsay.analysis.inspector import call_inspector
 from hearsay.analysis.stored_run import Analysis
@@ -19,19 +17,18 @@ from hearsay.base.stored_data import formats
 from hearsay.base.stored_data.documents import (
     read_document,
 )
-from hearsay.base.units import SECOND, Nanos
+from hearsay.base.units import Nanos
 from hearsay.base.user_errors import UserCodeFailed
-from hearsay.checker.liveness.stalls import STALLS
 from hearsay.checker.verdicts.failure import failure_of
 from hearsay.checker.verdicts.signature import by_signature
-from hearsay.checker.verdicts.verdict import Anomaly, Invalid
+from hearsay.checker.verdicts.verdict import Invalid
 from hearsay.histories.cluster.event import NodeDied, Note, without_calls
 from hearsay.histories.errors import HistoryError
 from hearsay.histories.journal.journal import read_observations, read_polls
-from hearsay.histories.text.formatting import format_seconds
 from hearsay.options.options import format_options
 from hearsay.report.cluster_timeline import build_timeline
-from hearsay.report.data import Link, Narrative, ReportData, span_of
+from hearsay.report.data import Link, Narrative, ReportData, span_of_cause
+from hearsay.report.diagnosed import diagnosed
 from hearsay.report.html.links import served_links, stored_links
 from hearsay.report.html.page import render
 from hearsay.report.logs.narrative import narrative_between, narrative_of, without_traffic
@@ -49,9 +46,6 @@ FOCUS_TIMES_MAX: Final = 8
 These are the moments of violations or, in a run without violations, of faults.
 The value is a guess.
 """
-
-_STALL_LINES: Final = 4
-"""A stall quotes this many log lines from its beginning, and as many from its end."""
 
 _READ_ONLY_ERRNOS: Final = (errno.EROFS, errno.EACCES, errno.EPERM)
 """The errors raised by writing to a read-only store."""
@@ -78,7 +72,7 @@ def store_verdict(store: RunStore, run: RunDirectory, analysis: Analysis) -> Sto
     If the store is read-only, the verdict is still returned, with the reason why it was not saved.
     """
     _save(store, run, analysis)  # Now, because an error in a user's inspector must not lose it.
-    analysis, messages, routes = _inspect(run, analysis)
+    analysis, messages, routes = _inspect(analysis)
     save_error = _save(store, run, analysis)
     report_error = ""
     try:
@@ -92,11 +86,11 @@ def store_verdict(store: RunStore, run: RunDirectory, analysis: Analysis) -> Sto
 
 def render_run(run: RunDirectory, analysis: Analysis) -> str:
     """Return the report that ``hearsay serve`` shows; raise ``ReportError`` if that fails."""
-    analysis, messages, routes = _inspect(run, analysis)
+    analysis, messages, routes = _inspect(analysis)
     return _render_page(run, analysis, messages, routes, served_links(run))
 
 
-def _inspect(run: RunDirectory, analysis: Analysis) -> tuple[Analysis, Messages, Mapping[int, str]]:
+def _inspect(analysis: Analysis) -> tuple[Analysis, Messages, Mapping[int, str]]:
     """Return the analysis with its diagnoses, and the messages and routes for the report.
 
     They come from the *inspector*, the object with which a system explains its own runs.  A *route*
@@ -105,7 +99,7 @@ def _inspect(run: RunDirectory, analysis: Analysis) -> tuple[Analysis, Messages,
     try:
         messages = messages_of(analysis)
         routes = call_inspector(analysis.inspector.routes, returns=Mapping, value_type=str)
-        analysis = _with_diagnoses(_with_logs_of_stalls(run, analysis))
+        analysis = diagnosed(analysis)
     except UserCodeFailed:
         raise
     # A bug in drawing must not end the run (see ``render``); the rest of the page is still made.
@@ -128,36 +122,6 @@ def _save(store: RunStore, run: RunDirectory, analysis: Analysis) -> str:
             raise
         return f"{run.verdict}: {error.strerror}"
     return ""
-
-
-def _with_logs_of_stalls(run: RunDirectory, analysis: Analysis) -> Analysis:
-    """Add to each stall what the nodes logged when it began, and when it ended."""
-    if not isinstance(verdict := analysis.verdicts.get(STALLS), Invalid):
-        return analysis
-    observations = read_observations(run.observations)
-    logs = NodeLogs(run.logs(), observations, analysis.record.clock_origin_ns)
-
-    def with_logs(stall: Anomaly) -> Anomaly:
-        margin_ns = SECOND // 2  # A guess.
-        lines = logs.lines((stall.since or 0) - margin_ns, (stall.at or 0) + margin_ns)
-        del lines[_STALL_LINES:-_STALL_LINES]
-        formatted = (f"{format_seconds(line.at)} {line.who}: {line.text}" for line in lines)
-        return replace(stall, details=(*stall.details, *formatted))
-
-    verdict = replace(verdict, anomalies=tuple(map(with_logs, verdict.anomalies)))
-    return replace(analysis, verdicts={**analysis.verdicts, STALLS: verdict})
-
-
-def _with_diagnoses(analysis: Analysis) -> Analysis:
-    if not isinstance(overall := analysis.verdict, Invalid):
-        return analysis
-    diagnose = partial(call_inspector, analysis.inspector.diagnose, returns=Diagnosis)
-    leading = failure_of(overall).leading
-    verdicts = {
-        name: add_diagnoses(verdict, diagnose, leading)
-        for name, verdict in analysis.verdicts.items()
-    }
-    return replace(analysis, verdicts=verdicts)
 
 
 def _render_page(
@@ -276,7 +240,7 @@ def _violation_times_ns(analysis: Analysis) -> list[int]:
         return []
 
     found = (*failure_of(verdict).leading, *verdict.anomalies)
-    spans = [span_of(anomaly, analysis.history) for anomaly in found]
+    spans = [span_of_cause(anomaly, verdict, analysis.history) for anomaly in found]
     known = [span for span in spans if span is not None]
     times_ns = dict.fromkeys([*(span.at_ns for span in known), *(span.began_ns for span in known)])
     return list(times_ns)[:FOCUS_TIMES_MAX]

@@ -10,7 +10,7 @@ from hearsay.base.errors import BadInput, BadOption
 from hearsay.base.spelling import not_one_of
 from hearsay.base.units import MS, Nanos
 from hearsay.checker.verdicts.signature import by_signature, signatures
-from hearsay.checker.verdicts.verdict import Anomaly, Verdict
+from hearsay.checker.verdicts.verdict import Anomaly, Invalid, Verdict, combine
 from hearsay.histories.cluster.event import Event, FaultBegan, Invoked, main_phase_start_ns
 from hearsay.histories.op import FOREVER
 from hearsay.shrinking.candidate import ViolationTiming
@@ -56,7 +56,10 @@ def violation_timing(
     seen_ns = _seen_ns(first)
     invoked_ns_by_op = [event.time for event in events if isinstance(event, Invoked)]
     cited_ns = (invoked_ns_by_op[op] for op in first.evidence if op < len(invoked_ns_by_op))
-    since_ns = min([first.since or seen_ns, first.at or seen_ns, *cited_ns])
+    overall = combine(verdicts.values())
+    assert isinstance(overall, Invalid), "the run has anomalies"
+    cause_ns = overall.diagnosis_of(first).at
+    since_ns = min([first.since or seen_ns, cause_ns or seen_ns, *cited_ns])
 
     # The times of a schedule count from the start of the main phase.
     start_ns = main_phase_start_ns(events)
@@ -71,5 +74,4 @@ def violation_timing(
 
 
 def _seen_ns(anomaly: Anomaly) -> int:
-    # A diagnosis may have moved ``at`` back to the cause; ``until`` is then when it became visible.
-    return anomaly.until or anomaly.at or FOREVER
+    return anomaly.at or FOREVER

@@ -6,7 +6,7 @@ from collections.abc import Mapping
 from pathlib import Path
 from typing import assert_never
 
-from msgspec import UNSET, Struct, UnsetType
+from msgspec import UNSET, Struct, UnsetType, structs
 
 from hearsay.base.errors import BadInput
 from hearsay.base.exit_codes import ExitCode
@@ -20,6 +20,7 @@ from hearsay.base.stored_data.documents import (
 from hearsay.checker.metrics.metrics import NO_METRICS, Metric
 from hearsay.checker.verdicts.anomalies import headline_of
 from hearsay.checker.verdicts.causes import RULES, Cause
+from hearsay.checker.verdicts.diagnosis import NO_DIAGNOSIS, Diagnosis
 from hearsay.checker.verdicts.signature import by_signature, signatures
 from hearsay.checker.verdicts.verdict import (
     Anomaly,
@@ -35,11 +36,25 @@ from hearsay.checker.verdicts.verdict import (
 from hearsay.histories.text.formatting import capitalize
 
 
+class _StoredDiagnosis(Struct, frozen=True, omit_defaults=True):
+    """A ``Diagnosis``, which JSON would show as a list, with the names of its fields."""
+
+    description: str = ""
+    nodes: tuple[str, ...] = ()
+    at: int | None = None
+    rule: str = ""
+    hint: str = ""
+    candidates: tuple[str, ...] = ()
+    remarks: tuple[str, ...] = ()
+    moments: tuple[int, ...] = ()
+    log_lines: tuple[str, ...] = ()
+
+
 class _StoredVerdict(Struct, frozen=True, kw_only=True, omit_defaults=True):
     """One checker's verdict as stored in ``verdict.json``.
 
     The ``Observations`` of a valid verdict are stored flat, in the fields ``used``, ``what``,
-    ``left_out`` and ``allowed``.
+    ``left_out`` and ``allowed``.  ``diagnoses`` is empty, or has one for each of the ``anomalies``.
     """
 
     checker: str
@@ -53,6 +68,7 @@ class _StoredVerdict(Struct, frozen=True, kw_only=True, omit_defaults=True):
     cause: Cause | None = None
     detail: str = ""
     anomalies: tuple[Anomaly, ...] = ()
+    diagnoses: tuple[_StoredDiagnosis, ...] = ()
     more: int = 0
     loss: str = ""
     invariants: InvariantScope | None = None
@@ -162,6 +178,7 @@ def _to_stored(name: str, verdict: Verdict) -> _StoredVerdict:
                 verdict=verdict_name(verdict),
                 note=note,
                 anomalies=anomalies,
+                diagnoses=_stored_diagnoses(verdict),
                 more=more,
                 loss=verdict.loss,
                 invariants=verdict.scope,
@@ -174,6 +191,12 @@ def _to_stored(name: str, verdict: Verdict) -> _StoredVerdict:
             assert_never(verdict)
 
 
+def _stored_diagnoses(verdict: Invalid) -> tuple[_StoredDiagnosis, ...]:
+    if not verdict.diagnoses:
+        return ()
+    return tuple(_StoredDiagnosis(*verdict.diagnosis_of(anomaly)) for anomaly in verdict.anomalies)
+
+
 def _from_stored(path: Path, stored: _StoredVerdict) -> Verdict:
     match stored:
         case _StoredVerdict(verdict="valid", used=used, what=what, note=note) if used > 0:
@@ -184,7 +207,12 @@ def _from_stored(path: Path, stored: _StoredVerdict) -> Verdict:
         case _StoredVerdict(verdict="invalid", anomalies=anomalies, note=note, more=more) if (
             anomalies
         ):
-            return Invalid(anomalies, note, more, stored.loss, stored.invariants)
+            diagnoses = (Diagnosis(*structs.astuple(found)) for found in stored.diagnoses)
+            pairs = zip(anomalies, diagnoses, strict=False)
+            known = frozendict(
+                {anomaly: found for anomaly, found in pairs if found != NO_DIAGNOSIS}
+            )
+            return Invalid(anomalies, note, more, stored.loss, stored.invariants, diagnoses=known)
         case _StoredVerdict(verdict="inconclusive", cause=Cause() as cause, detail=detail):
             return Inconclusive(cause, detail)
         case _:

@@ -18,6 +18,7 @@ from hearsay.base.units import Nanos
 from hearsay.base.user_errors import UserCodeFailed
 from hearsay.checker.interface.base import Budget
 from hearsay.checker.metrics.impact import Impact
+from hearsay.checker.verdicts.diagnosis import Diagnosis
 from hearsay.checker.verdicts.verdict import Anomaly, Verdict
 from hearsay.driver.run_state import Phase
 from hearsay.driver.watcher import Watcher
@@ -228,7 +229,7 @@ class Simulator[P: Plan](World[P], Protocol):
     def verdicts(self, plan: P, budget: Budget) -> Mapping[str, Verdict]:
         """Return the verdicts on a run by the names of the checks, and store nothing."""
 
-    def step_to_blame(self, plan: P, anomaly: Anomaly) -> Breakpoint | None:
+    def step_to_blame(self, plan: P, anomaly: Anomaly, diagnosis: Diagnosis) -> Breakpoint | None:
         """Return the step of a node that caused ``anomaly``, if one did."""
 
 

@@ -15,7 +15,6 @@ asked is their *source*.
 
 from __future__ import annotations
 
-import re
 from typing import Final, Literal, TypeAlias
 
 from msgspec import Struct
@@ -286,9 +285,16 @@ NodeEvent: TypeAlias = (
 )
 
 
-def describe_clients(text: str) -> str:
-    """Call the clients in ``text`` as a history does: the nodes know process 4 as "p4"."""
-    return re.sub(r"(?<= )(?:client )?p(\d+)(?=[ ,:]|$)", r"process \1", text)
+def describe_caller(name: str) -> str:
+    """Name a client or a node as a history does: the nodes know process 4 as "p4"."""
+    number = name.removeprefix("p")
+    return f"process {number}" if number != name and number.isdecimal() else name
+
+
+def describe_client(name: str) -> str:
+    """Return "process 4" for "p4", and "client c1" for any other name."""
+    caller = describe_caller(name)
+    return f"client {name}" if caller == name else caller
 
 
 def describe_session(client: str, sequence: int) -> str:

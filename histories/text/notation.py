@@ -203,7 +203,7 @@ def describe_op(
     ended = "?" if op.completed == FOREVER else format_time(op.completed)
     where = f" at {op.node}" if op.node else ""
     return (
-        f"process {op.process}{where}: {describe_call(op.call)}{separator}{outcome}"
+        f"{op.who}{where}: {describe_call(op.call)}{separator}{outcome}"
         f"  [{time_prefix}{format_time(op.invoked)}, {ended}]"
     )
 

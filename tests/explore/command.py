@@ -12,8 +12,8 @@ from rich.console import Console
 from hearsay.base.errors import BadInput
 from hearsay.base.exit_codes import ExitCode
 from hearsay.base.wall_clock import deadline_after
-from hearsay.checker.verdicts.anomalies import rule_broken_by
 from hearsay.checker.verdicts.causes import Cause
+from hearsay.checker.verdicts.kinds import kind_named
 from hearsay.checker.verdicts.verdict import Inconclusive, Observations, Valid, Verdict
 from hearsay.cli.output.planted_bugs import style_verdict
 from hearsay.cli.output.terminal import Terminal
@@ -123,7 +123,7 @@ def _verdict(explored: Explored, *, is_full: bool) -> Verdict:
 def _print_violation(console: Console, scope: Scope, explored: Explored) -> None:
     """Print the broken rule, the schedule that breaks it, and the command that shows it again."""
     console.print(f"Invalid: {explored.broken}", style=f"bold {COLOURS['invalid']}")
-    if rule := rule_broken_by(explored.broken):
+    if rule := kind_named(explored.broken).rule:
         console.print(f"  (the rule: {rule})")
     console.print(f"No shorter schedule breaks a rule. The search saw {explored.states:,} states.")
     broken = _follow(console, scope, explored.schedule)

@@ -18,8 +18,8 @@ from hearsay.built_in_cluster.simulated.faults import NODES_MIN, SIMULATED_FAULT
 from hearsay.built_in_cluster.simulated.plan import SimulatedPlan
 from hearsay.built_in_cluster.simulated.run import SimulationResult, simulate
 from hearsay.checker.interface.base import Budget
-from hearsay.checker.verdicts.anomalies import rule_broken_by
 from hearsay.checker.verdicts.causes import Cause
+from hearsay.checker.verdicts.kinds import kind_named
 from hearsay.checker.verdicts.verdict import Inconclusive, Invalid, Valid, Verdict, combine
 from hearsay.histories.cluster.event import FaultBegan
 from hearsay.nemesis.kinds.kinds import variants_of
@@ -220,7 +220,7 @@ def test_a_workload_finds_its_bug_by_itself(workload: str, monkeypatch: pytest.M
     # Some bugs keep the cluster from ever settling, so shorten the wait.
     monkeypatch.setattr(SimulatedPlan, "settle_max", 5 * SECOND)
     control = CONTROLS[workload]
-    assert rule_broken_by(control.seen), (
+    assert kind_named(control.seen).rule, (
         f"say in checker/verdicts/anomalies.py which rule {control.seen} breaks"
     )
     assert failing_run(workload), (

@@ -162,10 +162,10 @@ def explain_missing(read: Op, add: Op, clock: TimeFormatter) -> Explanation | No
             if any(strict_equal(element, shown) for shown in seen or ()):
                 return None
             container = "set" if isinstance(add.call, Add) else "list"
-            brief = f"process {read.process} read a {container} without {describe_value(element)}"
+            brief = f"{read.who} read a {container} without {describe_value(element)}"
             return Explanation(
                 symptoms.LOST_WRITE,
-                f"{brief} at {clock(read.completed)}, although process {add.process} had finished"
+                f"{brief} at {clock(read.completed)}, although {add.who} had finished"
                 f" adding it at {clock(add.completed)}, before the read began",
                 "Missing element",
                 brief,
@@ -237,10 +237,10 @@ def _elements_present(op: Op) -> list[Hashable]:
 
 
 def _explain_vanished(element: str, earlier: Op, read: Op, clock: TimeFormatter) -> Explanation:
-    brief = f"process {read.process}'s read lacks {element}"
+    brief = f"{read.who}'s read lacks {element}"
     return Explanation(
         symptoms.LOST_WRITE,
-        f"{brief} at {clock(read.completed)}, although process {earlier.process} had read that "
+        f"{brief} at {clock(read.completed)}, although {earlier.who} had read that "
         f"element at {clock(earlier.completed)}, before the later read began",
         "Missing element",
         f"{brief}, which had been read before",
@@ -274,7 +274,7 @@ def explain_duplicate(ops: Sequence[Op], read: Op) -> Proof | None:
         if is_set or 0 < len(added) < times:
             name = describe_value(element)
             container = "set" if is_set else "list"
-            brief = f"process {read.process} read a {container} in which {name} appears"
+            brief = f"{read.who} read a {container} in which {name} appears"
             brief += f" {format_times(times)}"
             if not is_set:
                 brief += f", but it was appended only {format_times(len(added))}"
@@ -301,7 +301,7 @@ class _ElementExplainer:
         if parsed is None or not _is_seen(op, parsed):
             return None
         sources = self.offers.possible.get(token)
-        saw = f"process {op.process}'s {_describe_op(op)} at {self.clock(op.completed)}"
+        saw = f"{op.who}'s {_describe_op(op)} at {self.clock(op.completed)}"
         element = describe_value_key(parsed.element_id)
         if not sources:
             failed_adds = self.offers.failed.get(token)
@@ -322,7 +322,7 @@ class _ElementExplainer:
         if first.invoked > op.completed:
             return Explanation(
                 symptoms.FROM_THE_FUTURE,
-                f"{saw} shows {element}, before anyone added it: process {first.process}'s "
+                f"{saw} shows {element}, before anyone added it: {first.who}'s "
                 f"{describe_call(first.call)} began only at {self.clock(first.invoked)}",
             )
 
@@ -331,7 +331,7 @@ class _ElementExplainer:
         taken = self.offers.possible.get(("out", parsed.element_id), [])
         if len(taken) > len(sources):
             takers = " and ".join(
-                f"process {taker.process} (at {self.clock(taker.completed)})" for taker in taken
+                f"{taker.who} (at {self.clock(taker.completed)})" for taker in taken
             )
             times = format_times(len(sources))
             return Explanation(

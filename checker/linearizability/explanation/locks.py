@@ -32,7 +32,7 @@ def explain_two_holders(evidence: Sequence[Op], clock: TimeFormatter) -> str | N
     if any(release.invoked <= other.completed for release in releases):
         return None
     return (
-        f"process {one.process} and process {other.process} held the lock at the same time: "
+        f"{one.who} and {other.who} held the lock at the same time: "
         f"they had acquired it by {clock(one.completed)} and {clock(other.completed)}, and "
         f"neither had begun to release it by then"
     )

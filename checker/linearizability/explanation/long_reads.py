@@ -121,7 +121,7 @@ class _ElementIndex:
         if adds := self._added.get(element):
             first = adds[0]
             at = time_formatter_for((read, first))(first.invoked)
-            reason = f"process {first.process} began to add it only at {at}, after the read"
+            reason = f"{first.who} began to add it only at {at}, after the read"
             return _wrong_element_proof(
                 symptoms.FROM_THE_FUTURE, "Element from the future", read, element, reason, first
             )
@@ -161,7 +161,7 @@ class _ElementIndex:
                 continue  # It is unknown which of the appends put the element here.
             if newest and add.completed < newest.op.invoked and isinstance(add.outcome, Ok):
                 clock = time_formatter_for((add, newest.op, read))
-                brief = f"process {read.process} read a list with {newest.element} before {element}"
+                brief = f"{read.who} read a list with {newest.element} before {element}"
                 description = (
                     f"{brief}, although the append of {element} had ended at"
                     f" {clock(add.completed)}, before that of {newest.element} began at"
@@ -176,7 +176,7 @@ class _ElementIndex:
 
 def _removed_element_proof(read: Op, element: str, adds: Sequence[Op], removal: Op) -> Proof:
     at = time_formatter_for((removal, read))(removal.completed)
-    reason = f"process {removal.process} had removed it at {at}, before the read began"
+    reason = f"{removal.who} had removed it at {at}, before the read began"
     return _wrong_element_proof(
         symptoms.STALE_READ, "Removed element", read, element, reason, *adds, removal
     )
@@ -185,7 +185,7 @@ def _removed_element_proof(read: Op, element: str, adds: Sequence[Op], removal: 
 def _wrong_element_proof(
     symptom: str, title: str, read: Op, element: str, reason: str, *others: Op
 ) -> Proof:
-    brief = f"process {read.process}'s read shows {element}"
+    brief = f"{read.who}'s read shows {element}"
     description = f"{brief} at {time_formatter_for((*others, read))(read.completed)}, but {reason}"
     explanation = Explanation(symptom, description, title, brief, elements=(element,))
     return Proof(explanation, (*others, read))
@@ -196,7 +196,7 @@ def _incompatible_order_proof(earlier: _Read, read: Op, seen: Sequence[str]) -> 
     for position, (one, other) in enumerate(zip(earlier.seen, seen, strict=False), start=1):
         if one != other:
             brief = (
-                f"process {read.process} read {other} at position {position}, where process"
+                f"{read.who} read {other} at position {position}, where process"
                 f" {earlier.op.process} had read {one}"
             )
             description = f"{brief}, but appends never change an element's position"

@@ -47,7 +47,7 @@ class Explanation(NamedTuple):
         brief: The headline's second part, which says who did what; empty likewise.
         extra_evidence: The ops that it names although a minimal proof may lack them, such as a
             write that took effect but was reported as failed.
-        elements: The printed elements of a list or set that it is about (``Anomaly.elements``).
+        elements: The printed elements of a list or set that it is about (``Operations.elements``).
         severity: For a missed write, ``STALE_READ`` if its value came back, and ``LOSS`` if it
             stayed away.  ``None`` leaves it to the symptom.
         is_generic: True if the headline only names the answer, and not why it is impossible.
@@ -84,39 +84,37 @@ class OpDescriber:
         """Describe what an op did: ``process 4 read 7``."""
         match op.call, op.outcome:
             case Read(), Ok(values=values):
-                return f"process {op.process} read {abridge(values[0])}"
+                return f"{op.who} read {abridge(values[0])}"
             case CompareAndSet(), Ok(values=values):
-                return (
-                    f"process {op.process} found {describe_seen(op)} (in {describe_call(op.call)})"
-                )
+                return f"{op.who} found {describe_seen(op)} (in {describe_call(op.call)})"
             case Acquire(), Ok(values=values):
                 token = f" with token {describe_value(values[0])}" if values else ""
-                return f"process {op.process} acquired the lock{token}"
+                return f"{op.who} acquired the lock{token}"
             case Release(), Ok():
-                return f"process {op.process} released the lock"
+                return f"{op.who} released the lock"
             case Dequeue(), Ok(values=()):
-                return f"process {op.process} found the queue empty"
+                return f"{op.who} found the queue empty"
             case _, Ok(values=values) if values:
                 answer = describe_outcome(op.call, op.outcome, abridge)
-                return f"process {op.process}'s {describe_call(op.call)} {answer}"
+                return f"{op.who}'s {describe_call(op.call)} {answer}"
             case _:
-                return f"process {op.process}'s {describe_call(op.call)}"
+                return f"{op.who}'s {describe_call(op.call)}"
 
     def brief_action(self, op: Op) -> str:
         """Describe what an op saw, for a headline: ``process 4 read 7`` (``found 7`` for a cas)."""
         if isinstance(op.call, CompareAndSet) and isinstance(op.outcome, Ok):
-            return f"process {op.process} found {describe_seen(op)}"
+            return f"{op.who} found {describe_seen(op)}"
         return self.action(op)
 
     def past_action(self, op: Op) -> str:
         """Describe an op as completed: ``7 had been written``, ``process 4 had read 7``."""
         match op.call:
             case _ if did_not_swap(op):
-                return f"process {op.process} had found {describe_seen(op)}"
+                return f"{op.who} had found {describe_seen(op)}"
             case Write(value=value) | CompareAndSet(replacement=value):
                 return f"{describe_value(value)} had been written"
             case Read():
-                return f"process {op.process} had read {describe_seen(op)}"
+                return f"{op.who} had read {describe_seen(op)}"
             case _:
                 return f"{self.noun_phrase(op)} had finished"
 
@@ -124,9 +122,9 @@ class OpDescriber:
         """Describe an op as a noun, without a long call or answer: ``process 3's read``."""
         match op.call, op.outcome:
             case Txn(), _:
-                return f"process {op.process}'s transaction"
+                return f"{op.who}'s transaction"
             case Read(), Ok(values=(tuple(), *_)):
-                return f"process {op.process}'s read"
+                return f"{op.who}'s read"
             case _:
                 return self.noun_phrase(op)
 
@@ -134,25 +132,22 @@ class OpDescriber:
         """Describe an op as a noun: ``process 2's write of 9``, ``process 3's read of 5``."""
         match op.call, op.outcome:
             case Read(), Ok(values=values):
-                return f"process {op.process}'s read of {abridge(values[0])}"
+                return f"{op.who}'s read of {abridge(values[0])}"
             case Write(value=value), _:
-                return f"process {op.process}'s write of {describe_value(value)}"
+                return f"{op.who}'s write of {describe_value(value)}"
             case Add(element=element), _:
-                return f"process {op.process}'s addition of {describe_value(element)}"
+                return f"{op.who}'s addition of {describe_value(element)}"
             case Append(element=element), _:
-                return f"process {op.process}'s append of {describe_value(element)}"
+                return f"{op.who}'s append of {describe_value(element)}"
             case _ if did_not_swap(op):
-                return (
-                    f"process {op.process}'s {describe_call(op.call)} "
-                    f"that found {describe_seen(op)}"
-                )
+                return f"{op.who}'s {describe_call(op.call)} that found {describe_seen(op)}"
             case CompareAndSet(expected=expected, replacement=replacement), _:
                 return (
-                    f"process {op.process}'s change from {describe_value(expected)} "
+                    f"{op.who}'s change from {describe_value(expected)} "
                     f"to {describe_value(replacement)}"
                 )
             case _:
-                return f"process {op.process}'s {describe_call(op.call)}"
+                return f"{op.who}'s {describe_call(op.call)}"
 
 
 def describe_seen(op: Op) -> str:

@@ -24,11 +24,11 @@ from hearsay.checker.linearizability.answer import DeadEnd, SearchCounterexample
 from hearsay.checker.linearizability.engines import search_exactly
 from hearsay.checker.linearizability.explanation.explain import (
     KIND,
-    SOURCE,
     first_impossible_lines,
     order_of,
 )
 from hearsay.checker.linearizability.explanation.shrink import NOT_MINIMAL
+from hearsay.checker.verdicts.proofs import Operations, indices_of
 from hearsay.checker.verdicts.verdict import Anomaly
 from hearsay.histories.calls.call import Indeterminate, Ok
 from hearsay.histories.history import History
@@ -79,8 +79,6 @@ def explain_by_states(
     return Anomaly(
         kind=KIND,
         symptom=symptoms.impossible_symptom(culprit),
-        source=SOURCE,
-        evidence=tuple(sorted(evidence)),
         headline=f"Impossible answer{where}: {_describe_briefly(culprit)}",
         why=reason,
         explanation=(
@@ -88,9 +86,12 @@ def explain_by_states(
             f" {clock(culprit.invoked)} and {clock(culprit.completed)} is impossible: {reason}"
         ),
         details=(*minimality_note, *first_impossible_lines(part, nearest_first, clock)),
-        given="the answers before them",
-        culprit=culprit.index,
-        order=order_of(nearest_first),
+        proof=Operations(
+            tuple(sorted(evidence)),
+            culprit=culprit.index,
+            given="the answers before them",
+            order=order_of(nearest_first),
+        ),
     )
 
 
@@ -99,13 +100,14 @@ def _anomaly_without_states(part: History, stuck_at: Op, where: str) -> Anomaly:
     return Anomaly(
         kind=KIND,
         symptom=symptoms.impossible_symptom(stuck_at),
-        source=SOURCE,
-        evidence=tuple(sorted(op.index for op in (*_overlapping(part, stuck_at), stuck_at))),
         explanation=f"no order of the operations{where} explains all their answers; the"
         f" search for one ended at {_describe_briefly(stuck_at)}",
         details=(NOT_MINIMAL,),
-        given="all other operations",
-        culprit=stuck_at.index,
+        proof=Operations(
+            indices_of((*_overlapping(part, stuck_at), stuck_at)),
+            culprit=stuck_at.index,
+            given="all other operations",
+        ),
     )
 
 
@@ -233,7 +235,7 @@ def _describe_briefly(op: Op) -> str:
         answer = f" {outcome}" if outcome.startswith(ANSWER_ARROW) else ""
     else:
         answer = " (of unknown outcome)"
-    return _truncate(f"process {op.process}'s {describe_call(op.call)}{answer}")
+    return _truncate(f"{op.who}'s {describe_call(op.call)}{answer}")
 
 
 def _truncate(text: str) -> str:

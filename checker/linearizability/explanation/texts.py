@@ -61,7 +61,7 @@ def explain_stale_text(
         # The text shows no trace of ``update``. That is wrong unless it can have been overwritten.
         is_newer = all(write.completed < update.invoked for write in prefix_writes)
         if is_newer and update.completed < read.invoked:
-            missed = f"{describe_value(piece)}, which process {update.process} had {verb}"
+            missed = f"{describe_value(piece)}, which {update.who} had {verb}"
             explanation = Explanation(
                 symptoms.STALE_READ,
                 f"{OpDescriber(clock).timed_action(read)} and missed {missed};"
@@ -69,7 +69,7 @@ def explain_stale_text(
                 f" {clock(update.completed)}, before the read began, and no later write explains"
                 " the text",
                 "Missed write",
-                f"process {read.process} missed {missed}",
+                f"{read.who} missed {missed}",
             )
             return Proof(explanation, [*prefix_writes[-1:], update, read])
     return None

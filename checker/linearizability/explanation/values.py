@@ -198,7 +198,7 @@ class _ValueExplainer:
                     f"{self.clock(other.completed)}, before the {call_noun(op.call)} began: "
                     "the value can only have come from"
                     f" {self.describer.noun_phrase(sources[0])}, and "
-                    f"process {other.process} had already replaced it",
+                    f"{other.who} had already replaced it",
                 )
         return None
 
@@ -220,7 +220,7 @@ class _ValueExplainer:
             symptoms.LOST_WRITE,
             f"{description}; the newer value {ending}",
             "Stale read" if severity is Severity.STALE_READ else "Missed write",
-            f"process {op.process} {found} the old value {describe_seen(op)}"
+            f"{op.who} {found} the old value {describe_seen(op)}"
             f" after {self.describer.past_action(other)}",
             severity=severity,
         )
@@ -242,7 +242,7 @@ class _ValueExplainer:
         )
         both = "both" if len(conflicting) == 2 else "all"
         often = f"only {format_times(times)}"
-        processes = " and ".join(f"process {swap.process}" for swap in conflicting)
+        processes = " and ".join(swap.who for swap in conflicting)
         return Explanation(
             symptoms.LOST_UPDATE,
             f"{claims} {both} succeeded, although {describe_seen(op)} appeared "

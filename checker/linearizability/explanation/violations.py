@@ -29,8 +29,9 @@ from hearsay.checker.linearizability.explanation.states import explain_by_states
 from hearsay.checker.linearizability.near_linear.base import PatternCounterexample
 from hearsay.checker.models.guarded import GuardedModel
 from hearsay.checker.verdicts.anomaly_times import visible_at
+from hearsay.checker.verdicts.proofs import Operations
 from hearsay.checker.verdicts.severity import Severity
-from hearsay.checker.verdicts.verdict import SHOWN_MAX, Anomaly
+from hearsay.checker.verdicts.verdict import SHOWN_MAX, Anomaly, with_proof_changed
 from hearsay.histories.calls.call import Failed
 from hearsay.histories.history import History
 from hearsay.histories.op import FOREVER
@@ -145,15 +146,18 @@ def _shorten[State](
     found: Anomaly, key: str, part: History, model: Model[State], budget: Budget
 ) -> Anomaly:
     """Show only the ops around the impossible answer, if the ones before it have a known order."""
-    if not found.order:
+    proof = found.proof
+    if not (isinstance(proof, Operations) and proof.order):
         return found
-    assert found.culprit is not None, "``explain`` always blames an op"
-    short = explain_by_states(key, part, part.op(found.culprit), model, budget)
-    if not short.order or short.culprit != found.culprit:
+    assert proof.culprit is not None, "``explain`` always blames an op"
+    short = explain_by_states(key, part, part.op(proof.culprit), model, budget)
+    assert isinstance(short.proof, Operations), "a search is explained by operations"
+    if not short.proof.order or short.proof.culprit != proof.culprit:
         return found
 
     is_generic = bool(found.why)  # Its headline does not say why the answer is impossible.
     if is_generic:
         return replace(short, symptom=found.symptom)
     failed = (index for index in found.evidence if isinstance(part.op(index).outcome, Failed))
-    return replace(found, evidence=tuple(sorted({*short.evidence, *failed})), given=short.given)
+    indices = tuple(sorted({*short.evidence, *failed}))
+    return with_proof_changed(found, indices=indices, given=short.proof.given)

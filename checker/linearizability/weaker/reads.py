@@ -37,9 +37,6 @@ from hearsay.histories.text.notation import (
 _START: Final = Nanos(-1)
 _INDEX: Final = attrgetter("index")
 _END: Final = attrgetter("completed")
-_CITATIONS: Final = {"monotonic reads": "Terry et al. 1994", "too stale": "Golab, Li & Shah 2011"}
-"""The paper to cite for each kind of anomaly; kinds that are not listed cite Lamport 1986."""
-
 _INITIAL_VALUE: Final = None
 _Origin: TypeAlias = Op | None
 """Where a value came from: a write, or ``_INITIAL_VALUE``."""
@@ -372,10 +369,8 @@ def _anomaly(key: str, op: Op, others: Sequence[Op], problem: str, kind: str) ->
     description = f"{describe_call(op.call)} {describe_outcome(op.call, op.outcome)}"
     return Anomaly(
         kind=kind,
-        source=_CITATIONS.get(kind, "Lamport 1986"),
         evidence=tuple(sorted({op.index, *(other.index for other in others)})),
         explanation=(
-            f"key {describe_key(key)}: process {op.process}'s {description} at "
-            f"{clock(op.completed)}: {problem}"
+            f"key {describe_key(key)}: {op.who}'s {description} at {clock(op.completed)}: {problem}"
         ),
     )

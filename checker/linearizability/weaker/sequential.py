@@ -34,6 +34,7 @@ from hearsay.checker.linearizability.explanation.shrink import NOT_MINIMAL, Redu
 from hearsay.checker.linearizability.weaker.as_transactions import check_as_transactions
 from hearsay.checker.models.guarded import GuardedModel
 from hearsay.checker.verdicts.causes import Cause
+from hearsay.checker.verdicts.proofs import Operations, indices_of
 from hearsay.checker.verdicts.verdict import (
     Anomaly,
     Inconclusive,
@@ -395,9 +396,10 @@ def _anomaly(
         ]
     return Anomaly(
         kind="not sequentially consistent",
-        source="Lamport 1979",
-        evidence=tuple(op.index for op in evidence.ops),
-        given="the calls of all other operations" if keeps_all_calls else "",
+        proof=Operations(
+            indices_of(evidence.ops),
+            given="the calls of all other operations" if keeps_all_calls else "",
+        ),
         explanation=(
             f"no order of the {operations} shown explains all answers and keeps the order "
             f"of every process{reason}"

@@ -36,7 +36,7 @@ from hearsay.checker.raft.prefix import (
 )
 from hearsay.checker.raft.rules import check_election
 from hearsay.checker.raft.violations import Invariant, TraceRef, Violations, describe_nodes
-from hearsay.histories.cluster.trace import Answered, Appended
+from hearsay.histories.cluster.trace import Answered, Appended, describe_client
 
 BEFORE_ALL_TERMS: Final = -1
 """A term below all real ones: the term in which the empty log counts as committed."""
@@ -257,7 +257,8 @@ class ClusterMonitor:
         if first is not log:
             self._violations.report(
                 Invariant.EXACTLY_ONCE,
-                f"write {event.sequence} of client {event.client} was acknowledged as entry"
+                f"write {event.sequence} of {describe_client(event.client)} was acknowledged as"
+                " entry"
                 f" {first.index} of term {first.term} and as entry {log.index} of term {log.term}",
                 seen,
                 ref,
@@ -535,7 +536,7 @@ class ClusterMonitor:
                 Invariant.ACKNOWLEDGED_KEPT,
                 f"{election.ref.node} became leader of term {election.term} without"
                 f" {_describe_entries(gap.index, answer.index)}, although {required.ref.node}"
-                f" acknowledged entry {answer.index} to client {answer.client}",
+                f" acknowledged entry {answer.index} to {describe_client(answer.client)}",
                 required.ref,
                 election.ref,
                 blamed=election.ref,

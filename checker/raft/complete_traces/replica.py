@@ -25,6 +25,7 @@ from hearsay.histories.cluster.trace import (
     SnapshotTaken,
     Truncated,
     Voted,
+    describe_client,
 )
 
 
@@ -495,16 +496,18 @@ class ReplicaMonitor:
             )
             self._report(
                 Invariant.ACKNOWLEDGED_KEPT,
-                f"{self._node} acknowledged entry {event.index} of term {event.term} to client"
-                f" {event.client}, although {reason} (its commit point was index {self._commit})",
+                f"{self._node} acknowledged entry {event.index} of term {event.term} to"
+                f" {describe_client(event.client)}, although {reason} (its commit point was index"
+                f" {self._commit})",
                 self._commit_ref,
                 ref,
             )
         elif event.index > self._applied:
             self._report(
                 Invariant.ACKNOWLEDGED_KEPT,
-                f"{self._node} acknowledged entry {event.index} of term {event.term} to client"
-                f" {event.client}, but had applied its log only up to index {self._applied}",
+                f"{self._node} acknowledged entry {event.index} of term {event.term} to"
+                f" {describe_client(event.client)}, but had applied its log only up to index"
+                f" {self._applied}",
                 self._commit_ref,
                 ref,
             )
@@ -512,7 +515,7 @@ class ReplicaMonitor:
             # A node may acknowledge only entries that it appended itself, as leader.
             self._report(
                 Invariant.ACKNOWLEDGED_KEPT,
-                f"{self._node} acknowledged a write of client {event.client} as entry"
+                f"{self._node} acknowledged a write of {describe_client(event.client)} as entry"
                 f" {event.index} of term {event.term}, a term that it never led",
                 prefix.seen,
                 ref,

@@ -13,6 +13,7 @@ from typing import Final
 
 from hearsay.analysis.diagnosis.fault_context import damage_phrase
 from hearsay.base.units import Nanos
+from hearsay.checker.verdicts.diagnosis import Diagnosis
 from hearsay.histories.history import FaultWindow
 from hearsay.histories.text.formatting import describe_duration, format_count, list_names
 from hearsay.histories.text.notation import TimeFormatter
@@ -35,17 +36,22 @@ def begun_by(faults: Iterable[FaultWindow], at_ns: int) -> list[FaultWindow]:
     return [fault for fault in faults if fault.began <= at_ns]
 
 
+def moments_of(faults: Iterable[FaultWindow]) -> tuple[int, ...]:
+    """Return the ``Diagnosis.moments`` of a text that says when ``faults`` began and ended."""
+    return tuple(at for fault in faults for at in (fault.began, fault.ended))
+
+
 def list_candidates(
     likely: Sequence[FaultWindow],
     earlier: Sequence[FaultWindow],
     near_ns: int,
     clock: TimeFormatter,
     remarks: Mapping[FaultWindow, str] = NO_REMARKS,
-) -> tuple[str, ...]:
-    """Return a line for each ``likely`` fault, and one for those that had ended just ``earlier``.
+) -> Diagnosis:
+    """List the candidates: a line for each ``likely`` fault, and one for the ``earlier`` ones.
 
-    If none is ``likely``, the ``earlier`` ones get a line each.  Of many faults, only those nearest
-    to ``near_ns`` are listed, and one line counts the rest.
+    Those had just ended; they get a line each if none is ``likely``.  Of many faults, only the
+    nearest to ``near_ns`` are listed, and one line counts the rest.
     """
     if not likely:
         likely, earlier = earlier, ()
@@ -55,9 +61,9 @@ def list_candidates(
     if omitted := len(set(likely)) - len(listed):
         lines.append(f"and {format_count(omitted, 'more fault')}; the report shows all faults")
     if others := _choose([fault for fault in earlier if fault not in likely], near_ns):
-        labels = "; ".join(_label(fault, clock) for fault in others)
+        labels = "; ".join(label_fault(fault, clock) for fault in others)
         lines.append(f"ended shortly before: {labels}")
-    return tuple(lines)
+    return Diagnosis(candidates=tuple(lines), moments=moments_of((*listed, *others)))
 
 
 def _choose(faults: Iterable[FaultWindow], near_ns: int) -> list[FaultWindow]:
@@ -85,10 +91,10 @@ def _describe_candidate(fault: FaultWindow, remark: str, clock: TimeFormatter) -
     if damage := damage_phrase(fault, fault.nodes):
         facts.append(f"it {damage}")
     text = "; ".join(filter(None, facts))
-    return f"{_label(fault, clock)}: {text}" if text else _label(fault, clock)
+    return f"{label_fault(fault, clock)}: {text}" if text else label_fault(fault, clock)
 
 
-def _label(fault: FaultWindow, clock: TimeFormatter) -> str:
+def label_fault(fault: FaultWindow, clock: TimeFormatter) -> str:
     target = f" of {list_names(fault.nodes)}" if fault.nodes else ""
     return f"{fault.kind}{target}, {clock(fault.began)} to {clock(fault.ended)}"
 

@@ -6,11 +6,11 @@ more than its history can say more, through its ``Inspector``.  This module does
 
 from __future__ import annotations
 
-from collections.abc import Callable, Collection, Iterable, Sequence
+from collections.abc import Callable, Iterable, Sequence
 from dataclasses import replace
 from itertools import chain, islice
 from operator import attrgetter
-from typing import Final, NamedTuple
+from typing import Final
 
 from hearsay.analysis.diagnosis.fault_context import describe_active_faults, describe_latest_fault
 from hearsay.analysis.diagnosis.node_suspects import explain_node_anomaly
@@ -25,9 +25,12 @@ from hearsay.checker.symptoms import (
     STALE_READ,
 )
 from hearsay.checker.verdicts.anomaly_times import visible_at
+from hearsay.checker.verdicts.concurrent_writes import wrong_answer_of
+from hearsay.checker.verdicts.diagnosis import NO_DIAGNOSIS, Diagnosis, followed_by, preceded_by
+from hearsay.checker.verdicts.failure import hint_at
 from hearsay.checker.verdicts.severity import Severity
 from hearsay.checker.verdicts.verdict import Anomaly, Invalid, Verdict
-from hearsay.histories.calls.call import Ok, Txn
+from hearsay.histories.calls.call import Txn
 from hearsay.histories.cluster.fault_effects import Effect
 from hearsay.histories.history import History
 from hearsay.histories.initial_state import infer_initial_values
@@ -36,36 +39,8 @@ from hearsay.histories.op import Op
 from hearsay.histories.text.formatting import (
     format_seconds,
     format_times,
-    join_sentences,
 )
 from hearsay.histories.text.notation import describe_value
-
-
-class Diagnosis(NamedTuple):
-    """The cause of an anomaly, as ``Inspector.diagnose`` returns it; every field may be left out.
-
-    For example: ``Diagnosis("n1 served reads before it had replayed its log", ("n1",))``.
-
-    Attributes:
-        description: One or more sentences that say what went wrong, without the last full stop.
-            The summary of a failure shows the first three.
-        nodes: The nodes to blame.
-        at: The time of their error in nanoseconds, if it came before the anomaly showed.
-        rule: The protocol rule that they broke; "" to use the general rule for this kind of
-            anomaly.
-        hint: The likely mistake, if the anomaly looks like a common one.
-        candidates: A line for each fault that may be the cause, if nothing singles out one.
-    """
-
-    description: str = ""
-    nodes: tuple[str, ...] = ()
-    at: int | None = None
-    rule: str = ""
-    hint: str = ""
-    candidates: tuple[str, ...] = ()
-
-
-NO_DIAGNOSIS: Final = Diagnosis()
 
 _UNWRITTEN_READ_KINDS: Final = frozenset(
     {FROM_NOWHERE, FROM_THE_FUTURE, "garbage-read", "thin-air-read", "premature-read"}
@@ -76,27 +51,37 @@ _UNWRITTEN_READ_KINDS: Final = frozenset(
 _EMPTY_READS_MIN: Final = 20
 """It takes this many reads, all empty, to suspect that the client reads wrong keys; a guess."""
 
+_GARBLED_HINT: Final = (
+    "other answers of this run have values that nobody wrote to their keys, so this answer may"
+    " be garbled too, and the write not lost; look into those answers first"
+)
+
 _ZEROS: Final = frozenset(map(describe_value, (0, "", False, -1)))
 """The values that a client may wrongly return for a key that does not exist."""
 
 
-def add_diagnoses(
-    verdict: Verdict,
-    diagnose: Callable[[Anomaly], Diagnosis],
-    leading: Collection[Anomaly] = (),
-) -> Verdict:
-    """Return ``verdict`` with a diagnosis added to each anomaly that can be explained.
-
-    Besides adding a sentence, a diagnosis may change an anomaly's nodes and rule, and move its time
-    back to that of its cause.  ``leading`` has the anomalies of the run's ``Failure``.
-    """
+def add_diagnoses(verdict: Verdict, diagnose: Callable[[Anomaly], Diagnosis]) -> Verdict:
+    """Return ``verdict`` with the diagnosis of each anomaly that can be explained."""
     if not isinstance(verdict, Invalid):
         return verdict
-    diagnosed = tuple(
-        _apply_diagnosis(diagnose(anomaly), anomaly, is_leading=anomaly in leading)
-        for anomaly in verdict.anomalies
+
+    diagnoses = {}
+    for anomaly in verdict.anomalies:
+        # The check may have noted already that a node refused its damaged files.
+        found = _continued(verdict.diagnosis_of(anomaly), diagnose(anomaly))
+        if found != NO_DIAGNOSIS:
+            diagnoses[anomaly] = found
+    return _allow_for_garbled_answers(replace(verdict, diagnoses=frozendict(diagnoses)))
+
+
+def _continued(first: Diagnosis, second: Diagnosis) -> Diagnosis:
+    # A user's inspector may give lists.
+    as_tuples = second._replace(
+        nodes=tuple(second.nodes),
+        candidates=tuple(second.candidates),
+        moments=(*first.moments, *second.moments),
     )
-    return _allow_for_garbled_answers(replace(verdict, anomalies=diagnosed))
+    return preceded_by(first.description, as_tuples)
 
 
 def _allow_for_garbled_answers(verdict: Invalid) -> Invalid:
@@ -109,12 +94,21 @@ def _allow_for_garbled_answers(verdict: Invalid) -> Invalid:
     if not unwritten:
         return verdict
 
-    has_loss = any(anomaly.severity is Severity.LOSS for anomaly in verdict.anomalies)
-    suspects_set_up = any(anomaly.hint for anomaly in unwritten)  # Such as data of an earlier run.
-    loss_count_is_unreliable = has_loss or suspects_set_up
-    if loss_count_is_unreliable:
-        verdict = replace(verdict, loss="")
-    return replace(verdict, anomalies=tuple(map(_with_hint_at_garbled_answers, verdict.anomalies)))
+    def has_hint(anomaly: Anomaly) -> bool:
+        return bool(hint_at(anomaly, verdict.diagnosis_of(anomaly)))
+
+    losses = [anomaly for anomaly in verdict.anomalies if anomaly.severity is Severity.LOSS]
+    suspects_set_up = any(map(has_hint, unwritten))  # Such as data of an earlier run.
+    warned = {
+        loss: verdict.diagnosis_of(loss)._replace(hint=_GARBLED_HINT)
+        for loss in losses
+        if not has_hint(loss)
+    }
+    return replace(
+        verdict,
+        loss="" if losses or suspects_set_up else verdict.loss,
+        diagnoses=frozendict({**verdict.diagnoses, **warned}),
+    )
 
 
 def diagnose_by_faults(
@@ -125,20 +119,17 @@ def diagnose_by_faults(
     ``describe_node`` returns a sentence about the state of the node that answered an operation, or
     "" if nothing is known of it.
     """
-    ops = [history.op(index) for index in anomaly.evidence if index < len(history.ops)]
-    answered = [op for op in ops if isinstance(op.outcome, Ok)]
-    if (culprit := culprit_of(anomaly, answered)) is None:
-        found = explain_node_anomaly(history, anomaly)
-        return Diagnosis(found.description, candidates=found.candidates)
+    if (culprit := wrong_answer_of(anomaly, history)) is None:
+        return explain_node_anomaly(history, anomaly)
 
     found = explain_by_faults(history, anomaly, culprit)
-    # In a longer cycle, no single answer is the wrong one.
-    node_state = describe_node(culprit) if len(anomaly.cycle) <= 2 else ""
-    description = join_sentences(found.description, node_state)
-    if found.nodes:  # The history shows who is to blame, so neither a hint nor a list is needed.
-        return Diagnosis(description, found.nodes)
-    nodes = (culprit.node,) if culprit.node and not anomaly.cycle else ()
-    return Diagnosis(description, nodes, hint=_hint(anomaly, history), candidates=found.candidates)
+    cycle = anomaly.cycle
+    if len(cycle) <= 2:  # In a longer cycle, no single answer is the wrong one.
+        found = followed_by(found, describe_node(culprit))
+    if found.nodes:  # The history shows who is to blame, so no hint is needed.
+        return found
+    nodes = (culprit.node,) if culprit.node and not cycle else ()
+    return found._replace(nodes=nodes, hint=_hint(anomaly, history))
 
 
 def diagnose_by_messages(
@@ -173,8 +164,7 @@ def diagnose_by_messages(
 
     if not with_element:
         unsent = f"no message with {element} was sent to {node} before that read"
-        description = join_sentences(unsent, by_faults.description)
-        return by_faults._replace(description=description, nodes=(node,))
+        return preceded_by(unsent, by_faults)._replace(nodes=(node,))
     return _diagnose_dropped(history, element, node, with_element)
 
 
@@ -191,9 +181,8 @@ def _diagnose_received(history: History, lost: LostAddition, message: RecordedMe
         lost.read.invoked,
         since_ns=message.departed,
     )
-    if stop:
-        description += f". It was stopped in between ({stop})"
-    return Diagnosis(description, (node,))
+    remarks = (f"it was stopped in between ({stop})",) if stop else ()
+    return Diagnosis(description, (node,), remarks=remarks)
 
 
 def _diagnose_dropped(
@@ -205,67 +194,16 @@ def _diagnose_dropped(
         origins = [f"first {origins[0]}", f"last {origins[-1]}"]
     dropped = {1: "dropped", 2: "dropped both times"}.get(len(sent), "dropped each time")
     reason = describe_active_faults(history.effective_faults, [node], sent[-1].departed)
-    circumstance = f". When it was last sent, {reason}" if reason else ""
     return Diagnosis(
         f"{element} was sent to {node} {format_times(len(sent))} ({' and '.join(origins)}),"
-        f" {dropped}, and never sent again before that read{circumstance}",
+        f" {dropped}, and never sent again before that read",
         (*dict.fromkeys(message.source for message in sent), node),
+        remarks=(f"when it was last sent, {reason}",) if reason else (),
     )
-
-
-def culprit_of(anomaly: Anomaly, answered: Sequence[Op]) -> Op | None:
-    """Return the operation that ``anomaly`` blames, or else the one that was answered last."""
-    return max(answered, key=lambda op: (op.index == anomaly.culprit, op.completed), default=None)
-
-
-def _apply_diagnosis(diagnosis: Diagnosis, anomaly: Anomaly, *, is_leading: bool) -> Anomaly:
-    anomaly = replace(
-        anomaly,
-        diagnosis=join_sentences(anomaly.diagnosis, diagnosis.description),
-        candidates=tuple(diagnosis.candidates),
-    )
-    cites_ops = bool(anomaly.evidence)
-    if not cites_ops and not is_leading:
-        # Suppose that n1 loses an entry at 5 s, and crashes because of that at 9 s.  If we moved
-        # the crash back to a fault at 4 s, it would look like the cause of the loss.
-        return anomaly
-
-    if diagnosis.at is not None:
-        anomaly = _moved_to_cause(anomaly, diagnosis.at)
-    keeps_own_nodes = cites_ops and bool(anomaly.nodes)
-    if diagnosis.nodes and not keeps_own_nodes:
-        anomaly = replace(anomaly, nodes=diagnosis.nodes)
-    return replace(
-        anomaly, rule=diagnosis.rule or anomaly.rule, hint=diagnosis.hint or anomaly.hint
-    )
-
-
-def _moved_to_cause(anomaly: Anomaly, cause_ns: int) -> Anomaly:
-    """Return ``anomaly`` with the time of its cause in ``at``, and of its symptom in ``until``."""
-    # A stall that began even earlier than the diagnosis knows is still shown where it began.
-    span = anomaly.span if anomaly.span and anomaly.span.at_ns < cause_ns else None
-    return replace(anomaly, at=cause_ns, until=anomaly.at, span=span)
-
-
-def _symptom_time(anomaly: Anomaly, history: History) -> int | None:
-    """Return when ``anomaly`` showed, whether or not it has been moved to its cause."""
-    if anomaly.span:
-        return anomaly.span.at_ns
-    return anomaly.until or visible_at(anomaly, history)
-
-
-def _with_hint_at_garbled_answers(anomaly: Anomaly) -> Anomaly:
-    if anomaly.hint or anomaly.severity is not Severity.LOSS:
-        return anomaly
-    hint = (
-        "other answers of this run have values that nobody wrote to their keys, so this answer may"
-        " be garbled too, and the write not lost; look into those answers first"
-    )
-    return replace(anomaly, hint=hint)
 
 
 def _is_before_faults(anomaly: Anomaly, history: History) -> bool:
-    symptom_ns = _symptom_time(anomaly, history)
+    symptom_ns = visible_at(anomaly, history)
     if symptom_ns is None:
         return False
     return all(symptom_ns < fault.began - FAULT_ONSET_SLACK_NS for fault in history.faults)

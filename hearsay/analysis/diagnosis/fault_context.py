@@ -4,13 +4,13 @@ from __future__ import annotations
 
 from collections.abc import Collection, Sequence
 
+from hearsay.checker.verdicts.diagnosis import NO_DIAGNOSIS, Diagnosis, told_as
 from hearsay.histories.cluster.fault_effects import Effect, effects_of
 from hearsay.histories.history import FaultWindow
 from hearsay.histories.op import FOREVER
 from hearsay.histories.text.formatting import (
     format_seconds,
     join_names,
-    join_sentences,
     list_names,
     natural_key,
 )
@@ -47,7 +47,7 @@ def clock_shifted_nodes(faults: Sequence[FaultWindow]) -> set[str]:
 
 def describe_restart_crash(
     faults: Sequence[FaultWindow], node: str, booted_ns: int, at_ns: int
-) -> str:
+) -> Diagnosis:
     """Name the fault that stopped ``node`` between its last known start and its death, or "".
 
     If several stopped it, name the last.  If some of them destroyed data, also say what the last of
@@ -55,11 +55,12 @@ def describe_restart_crash(
     """
     stops = faults_on_node(faults, Effect.ENDS_PROCESS, node, booted_ns, at_ns)
     if not stops:
-        return ""
+        return NO_DIAGNOSIS
     destructive = [fault for fault in stops if destroys_data(fault, node)]
-    return join_sentences(
+    return told_as(
         f"{node} died after it had been stopped by a fault ({_label(stops[-1])}) and restarted",
         describe_damage(destructive[-1], [node]) if destructive else "",
+        of=Diagnosis(moments=(stops[-1].began, stops[-1].ended)),
     )
 
 

@@ -12,13 +12,14 @@ from collections import Counter
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
 from itertools import combinations
-from typing import Final, NamedTuple, assert_never
+from typing import Final, assert_never
 
 from hearsay.analysis.diagnosis.candidates import (
     active_between,
     begun_by,
     describe_calm,
     list_candidates,
+    moments_of,
 )
 from hearsay.analysis.diagnosis.fault_context import describe_damage
 from hearsay.analysis.diagnosis.last_good import (
@@ -39,6 +40,7 @@ from hearsay.checker.losses.missed_writes import (
     accesses_of,
 )
 from hearsay.checker.symptoms import LOST_WRITE, STALE_READ
+from hearsay.checker.verdicts.diagnosis import Diagnosis, told_as
 from hearsay.checker.verdicts.verdict import Anomaly
 from hearsay.histories.calls.call import Add, Append, Ok, Txn, Write, item_steps, key_of
 from hearsay.histories.calls.values import fast_value_key
@@ -51,7 +53,6 @@ from hearsay.histories.text.formatting import (
     describe_duration,
     format_count,
     join_names,
-    join_sentences,
     natural_key,
 )
 from hearsay.histories.text.notation import (
@@ -68,14 +69,6 @@ _PAIRED_OPS_MAX: Final = 20
 """Only the latest answers of a proof are compared in pairs, as it may have thousands; a guess."""
 
 _STOPS: Final = Effect.ENDS_PROCESS | Effect.MAY_END_PROCESS
-
-
-class Explanation(NamedTuple):
-    """What the history shows of a cause, the nodes concerned, and a line for each candidate."""
-
-    description: str = ""
-    nodes: tuple[str, ...] = ()
-    candidates: tuple[str, ...] = ()
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -108,7 +101,7 @@ class _Harm:
     phrase: str
 
 
-def explain_by_faults(history: History, anomaly: Anomaly, culprit: Op) -> Explanation:
+def explain_by_faults(history: History, anomaly: Anomaly, culprit: Op) -> Diagnosis:
     """Blame a fault for ``anomaly``, or list the candidates, or say that no fault was active.
 
     ``culprit`` is the operation with the wrong answer.
@@ -133,18 +126,21 @@ def explain_by_faults(history: History, anomaly: Anomaly, culprit: Op) -> Explan
             if harm := pair.harm_by(suspect):
                 has_missed = (is_miss and pair.later is culprit) or pair.is_antidependency(anomaly)
                 story = pair.describe(harm, clock, has_missed=has_missed)
-                return Explanation(story, pair.blamed)
+                return told_as(
+                    *story, of=Diagnosis(nodes=pair.blamed, moments=moments_of([suspect]))
+                )
 
     # Otherwise list the faults that may be the cause, or say that there were none.
     earlier = ended_shortly_before(faults, interval.since_ns)
     near_ns, remarks = interval.likeliest_ns, interval.remarks
-    if lines := list_candidates(interval.faults, earlier, near_ns, clock, remarks):
-        return Explanation(interval.description, candidates=lines)
+    listed = list_candidates(interval.faults, earlier, near_ns, clock, remarks)
+    if listed.candidates:
+        return told_as(interval.description, of=listed)
 
-    if pairs and (text := pairs[0].describe_without_faults(has_missed=is_miss)):
-        return Explanation(text, pairs[0].blamed)
+    if pairs and (story := pairs[0].describe_without_faults(has_missed=is_miss)):
+        return told_as(*story, of=Diagnosis(nodes=pairs[0].blamed))
     calm = describe_calm(history.faults, interval.first_bad_ns, clock)
-    return Explanation(join_sentences(interval.description, calm))
+    return told_as(interval.description, calm)
 
 
 def _evidence_of(history: History, anomaly: Anomaly, culprit: Op) -> list[Op]:
@@ -303,7 +299,7 @@ class _Pair:
         losses = (self._loss(fault, node) for node in self.blamed if node in fault.nodes)
         return self._separation(fault) or next(filter(None, losses), None)
 
-    def describe(self, harm: _Harm, clock: TimeFormatter, *, has_missed: bool) -> str:
+    def describe(self, harm: _Harm, clock: TimeFormatter, *, has_missed: bool) -> Sequence[str]:
         """Describe the earlier answer, the ``harm`` and the later answer, in this order."""
         earlier, later, fault = self.earlier, self.later, harm.fault
         opening = self._describe_earlier_and(harm)
@@ -311,7 +307,7 @@ class _Pair:
         # An answer that was under way when the node stopped is from before its restart.
         was_stopped = harm.node == later.node == earlier.node and effects_of(fault.kind) & _STOPS
         is_restarted = bool(was_stopped) and fault.confirmed < later.invoked
-        return join_sentences(
+        return (
             f"{opening} ({fault.kind}, {clock(fault.began)} to {clock(fault.ended)})",
             describe_damage(fault, self.blamed),
             self._describe_later(has_missed=has_missed, is_restarted=is_restarted),
@@ -319,8 +315,8 @@ class _Pair:
             self._describe_split_brain(fault),
         )
 
-    def describe_without_faults(self, *, has_missed: bool) -> str:
-        """Say how the two answers relate, and what that suggests; "" if a fault may matter."""
+    def describe_without_faults(self, *, has_missed: bool) -> Sequence[str]:
+        """Say how the two answers relate, and what that suggests, unless a fault may matter."""
         earlier, later = self.earlier, self.later
         faults = self.history.faults
         begun = [fault for fault in faults if fault.began - FAULT_ONSET_SLACK_NS <= later.completed]
@@ -330,12 +326,12 @@ class _Pair:
         if is_concurrent and all(fault.ended < since_ns for fault in begun):
             return (
                 f"ops {earlier.index} and {later.index} ran at the same time at"
-                f" {join_names(self.blamed)} while no fault was active, which suggests a race"
+                f" {join_names(self.blamed)} while no fault was active, which suggests a race",
             )
 
         if begun or not precedes(earlier, later):
-            return ""
-        return join_sentences(
+            return ()
+        return (
             f"{earlier.node} {_describe_answer(earlier)}",
             self._describe_later(has_missed=has_missed, is_restarted=False),
             "no fault had begun, so the bug needs none",

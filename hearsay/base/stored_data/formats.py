@@ -15,7 +15,7 @@ from hearsay.base.stored_data.format import Format
 RUN: Final = Format(first_version=2, migrations=(migrations.run_3, migrations.unchanged))
 JOURNAL: Final = Format(migrations=(migrations.journal_2, migrations.unchanged))
 SCHEDULE: Final = Format()
-VERDICT: Final = Format(migrations=(migrations.verdict_2,))
+VERDICT: Final = Format(migrations=(migrations.verdict_2, migrations.verdict_3))
 POLLS: Final = Format(migrations=(migrations.polls_2,))
 OBSERVATIONS: Final = Format()
 MESSAGES: Final = Format()

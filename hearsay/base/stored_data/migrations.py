@@ -68,6 +68,67 @@ def verdict_2(file: _Fields) -> _Fields:
     return file | {"checkers": checks, "signatures": _with_new_names(file.get("signatures", []))}
 
 
+def verdict_3(file: _Fields) -> _Fields:
+    checks = []
+    for check in file["checkers"]:
+        pairs = [_anomaly_and_diagnosis(anomaly) for anomaly in check.get("anomalies", ())]
+        anomalies, diagnoses = [pair[0] for pair in pairs], [pair[1] for pair in pairs]
+        checks.append(check | {"anomalies": anomalies, "diagnoses": diagnoses})
+    return file | {"checkers": checks}
+
+
+def _anomaly_and_diagnosis(old: _Fields) -> tuple[_Fields, _Fields]:
+    """Split an anomaly that had the fields of all proofs, and of its diagnosis, in one object."""
+    anomaly = dict(old)
+    diagnosis = {
+        "description": anomaly.pop("diagnosis", ""),
+        "candidates": anomaly.pop("candidates", []),
+    }
+
+    # ``until`` was the time at which it showed, if ``at`` had been moved.  A simpler proof was
+    # moved to 1 ns before the anomaly that it replaced, and any other to the time of its cause.
+    until, span = anomaly.pop("until", None), anomaly.pop("span", None)
+    replaces_ns = None
+    if until is not None and span and span["at_ns"] == until:
+        replaces_ns, span = anomaly["at"] + 1, None
+    elif until is not None:
+        diagnosis["at"] = anomaly["at"]
+    if until is not None:
+        anomaly["at"] = until
+
+    of_proofs = ("culprit", "order", "cycle", "elements", "given", "is_proof", "has_legend")
+    parts = {name: anomaly.pop(name, None) for name in (*of_proofs, "logs", "node_events")}
+    proof = _proof(anomaly.get("evidence", []), parts, span, replaces_ns)
+    return anomaly | {"proof": proof}, diagnosis
+
+
+def _proof(
+    indices: list[int], parts: _Fields, span: _Fields | None, replaces_ns: int | None
+) -> _Fields | None:
+    events = parts["node_events"] or []
+    if span:
+        return {"type": "outage", "onset": span, "indices": indices}
+    if parts["logs"]:
+        return {"type": "logs", "events": events, "logs": parts["logs"]}
+    if not indices:
+        return {"type": "events", "events": events} if events else None
+
+    shared = {
+        "indices": indices,
+        "given": parts["given"] or "",
+        "elements": parts["elements"] or [],
+    }
+    if parts["has_legend"] or parts["cycle"]:
+        return shared | {"type": "transactions", "cycle": parts["cycle"] or []}
+    return shared | {
+        "type": "operations",
+        "culprit": parts["culprit"],
+        "order": parts["order"] or [],
+        "is_complete": parts["is_proof"] is not False,
+        "replaces_ns": replaces_ns,
+    }
+
+
 def polls_2(poll: _Fields) -> _Fields:
     return _renamed(poll, life="incarnation", asked="requested")
 

@@ -158,7 +158,6 @@ def check_indexes(attempts: Mapping[int, Sequence[Attempt]]) -> Verdict | None:
         Anomaly(
             "shared-index",
             f"ops {ops[0]} and {ops[1]} were both acknowledged as entry {index} of the log",
-            rule="each write must have an entry of its own",
             severity=Severity.INVARIANT,
             evidence=tuple(ops[:2]),
         )

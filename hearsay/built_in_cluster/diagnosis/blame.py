@@ -13,8 +13,8 @@ from collections.abc import Iterator, Mapping
 from itertools import pairwise
 from typing import Final, NamedTuple
 
-from hearsay.analysis.diagnosis.diagnosis import NO_DIAGNOSIS, Diagnosis
 from hearsay.built_in_cluster.diagnosis.traces import ClusterTraces, format_nodes, replay_log
+from hearsay.checker.verdicts.diagnosis import NO_DIAGNOSIS, Diagnosis
 from hearsay.histories.cluster.trace import (
     Appended,
     Applied,

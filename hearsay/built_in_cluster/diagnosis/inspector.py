@@ -7,7 +7,6 @@ from dataclasses import replace
 from functools import cached_property
 from typing import Final
 
-from hearsay.analysis.diagnosis.diagnosis import Diagnosis
 from hearsay.analysis.diagnosis.messages import Messages, nearest_messages
 from hearsay.analysis.inspector import Inspector
 from hearsay.built_in_cluster.adapter.client_log import (
@@ -34,6 +33,7 @@ from hearsay.checker.inconclusive.answers import check_answers
 from hearsay.checker.interface.base import Budget
 from hearsay.checker.liveness.leadership_transfers import check_transfers
 from hearsay.checker.verdicts.causes import Cause
+from hearsay.checker.verdicts.diagnosis import Diagnosis
 from hearsay.checker.verdicts.verdict import Anomaly, Inconclusive, Verdict
 from hearsay.histories.cluster.trace import NodeEvent
 from hearsay.store.store import RunDirectory

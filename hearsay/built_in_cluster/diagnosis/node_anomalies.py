@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 from typing import Final
 
-from hearsay.analysis.diagnosis.diagnosis import NO_DIAGNOSIS, Diagnosis
+from hearsay.analysis.diagnosis.candidates import active_between, moments_of
 from hearsay.analysis.diagnosis.fault_context import (
     clock_shifted_nodes,
     describe_active_faults,
@@ -23,7 +23,15 @@ from hearsay.built_in_cluster.diagnosis.blame import (
 )
 from hearsay.built_in_cluster.diagnosis.traces import ClusterTraces
 from hearsay.checker.raft.timeline import Leadership, value_at
-from hearsay.checker.verdicts.anomalies import rule_broken_by
+from hearsay.checker.verdicts.diagnosis import (
+    NO_DIAGNOSIS,
+    Diagnosis,
+    followed_by,
+    preceded_by,
+    told_as,
+)
+from hearsay.checker.verdicts.kinds import KINDS
+from hearsay.checker.verdicts.proofs import Outage
 from hearsay.checker.verdicts.verdict import Anomaly
 from hearsay.histories.cluster.fault_effects import Effect, effects_of
 from hearsay.histories.cluster.trace import (
@@ -35,7 +43,7 @@ from hearsay.histories.cluster.trace import (
     Voted,
 )
 from hearsay.histories.history import FaultWindow
-from hearsay.histories.text.formatting import format_seconds, join_sentences
+from hearsay.histories.text.formatting import format_seconds
 
 # Rules of the protocol.  A diagnosis quotes the one that was broken (``Diagnosis.rule``).
 RULE_STEP_DOWN: Final = "a leader must step down as soon as it sees a later term"
@@ -92,13 +100,12 @@ class NodeDiagnoser:
             found = NO_DIAGNOSIS
         else:
             found = self._diagnose_by_kind(anomaly, anomaly.nodes[-1], at_ns)
-        is_outage = anomaly.span is not None
-        if is_outage:
+        if isinstance(anomaly.proof, Outage):
             return found  # The faults at the end of an outage say nothing about its beginning.
 
         timed = [node for node in anomaly.nodes if node not in self.skewed_nodes]
         circumstances = self.describe_circumstances(timed, at_ns)
-        return found._replace(description=join_sentences(found.description, circumstances))
+        return followed_by(found, circumstances)
 
     def describe_circumstances(self, nodes: Sequence[str], at_ns: int) -> str:
         """Return a sentence on the faults that held ``nodes``, without blaming them; "" if none."""
@@ -125,11 +132,11 @@ class NodeDiagnoser:
 
         message, lost_ns = self._describe_loss_of_leader(last, at_ns)
         if stalls.is_recent(lost_ns, healed_ns, at_ns):
-            return Diagnosis(message)
+            return Diagnosis(message, moments=(lost_ns,))
         found = stalls.diagnose_no_leader(
             self._run, anomaly.nodes, max(lost_ns, healed_ns), at_ns, self.skewed_nodes
         )
-        return found._replace(description=join_sentences(message, found.description))
+        return preceded_by(message, found)._replace(moments=(lost_ns, *found.moments))
 
     def _describe_loss_of_leader(self, last: Leadership | None, at_ns: int) -> tuple[str, int]:
         """Return a sentence on how the ``last`` leadership ended, and the time at which it did."""
@@ -160,7 +167,7 @@ class NodeDiagnoser:
         run, found = self._run, NO_DIAGNOSIS
         match anomaly.kind:
             case "terms never go back" | "recovery":
-                found = Diagnosis(self._describe_restart(node, at_ns))
+                found = self._diagnose_restart(node, at_ns)
             case "no leader":
                 found = stalls.diagnose_no_leader(
                     run, anomaly.nodes, anomaly.since or 0, at_ns, skewed=()
@@ -210,23 +217,29 @@ class NodeDiagnoser:
         pulls = (f"{node} pulled entries from {source}" for node, source in sources if source)
         return Diagnosis("; ".join(pulls))
 
-    def _describe_restart(self, node: str, at_ns: int) -> str:
-        """Describe the faults that led up to a restart of ``node`` at ``at_ns``; "" if none."""
+    def _diagnose_restart(self, node: str, at_ns: int) -> Diagnosis:
+        """Describe the faults that led up to a restart of ``node`` at ``at_ns``."""
         if not self._run.events(node, Booted, at_ns, at_ns):
-            return ""
-        lost = describe_latest_fault(self._faults, Effect.LOSES_DATA, node, at_ns)
-        has_empty_log = self._run.last_entry(node, at_ns).index == 0
-        if lost and has_empty_log:
-            return (
-                f"a fault destroyed data of {node} ({lost}). A correct node notices that,"
-                " and neither votes nor counts toward a majority until it has caught up"
-            )
+            return NO_DIAGNOSIS
 
         # Only the faults of the incarnation before this restart matter.
         since_ns = self._last_boot_ns(node, until_ns=at_ns - 1)
-        return join_sentences(
+        recent = active_between(self._faults, since_ns, at_ns)
+        cited = Diagnosis(moments=moments_of(fault for fault in recent if node in fault.nodes))
+
+        lost = describe_latest_fault(self._faults, Effect.LOSES_DATA, node, at_ns)
+        has_empty_log = self._run.last_entry(node, at_ns).index == 0
+        if lost and has_empty_log:
+            return told_as(
+                f"a fault destroyed data of {node} ({lost})",
+                "a correct node notices that, and neither votes nor counts toward a majority until"
+                " it has caught up",
+                of=cited,
+            )
+        return told_as(
             self._describe_false_durability(node, since_ns, at_ns),
-            self._describe_last_stop(node, since_ns, at_ns),
+            *self._describe_last_stop(node, since_ns, at_ns),
+            of=cited,
         )
 
     def _describe_false_durability(self, node: str, since_ns: int, at_ns: int) -> str:
@@ -241,12 +254,12 @@ class NodeDiagnoser:
                 )
         return ""
 
-    def _describe_last_stop(self, node: str, since_ns: int, at_ns: int) -> str:
-        """Describe the last fault in this interval that stopped ``node``; "" if none did."""
+    def _describe_last_stop(self, node: str, since_ns: int, at_ns: int) -> Sequence[str]:
+        """Return sentences on the last fault in this interval that stopped ``node``, if any."""
         effects = Effect.ENDS_PROCESS | Effect.MAY_END_PROCESS
         stops = faults_on_node(self._faults, effects, node, since_ns, at_ns)
         if not stops:
-            return ""
+            return ()
 
         fault = stops[-1]
         if effects_of(fault.kind) & Effect.MAY_END_PROCESS:
@@ -254,11 +267,9 @@ class NodeDiagnoser:
             ends_ns = (end.at for end in self._timeline.ends if end.node == node)
             alive_ns = max((end_ns for end_ns in ends_ns if end_ns <= at_ns), default=0)
             when = f"{fault.kind}, after {format_seconds(max(alive_ns, fault.began))}"
-            return f"a fault had crashed {node} in the middle of its work ({when})"
+            return (f"a fault had crashed {node} in the middle of its work ({when})",)
         stop = describe_latest_fault(self._faults, Effect.ENDS_PROCESS, node, at_ns)
-        return join_sentences(
-            f"a fault had stopped {node} ({stop})", describe_damage(fault, [node])
-        )
+        return f"a fault had stopped {node} ({stop})", describe_damage(fault, [node])
 
     def _diagnose_missed_step_down(self, node: str, at_ns: int) -> Diagnosis:
         """Return a diagnosis if ``node`` stayed leader into a later term, without being elected."""
@@ -303,8 +314,9 @@ class NodeDiagnoser:
         """Explain a death by a fault at the node's start, or by the assertion that it failed."""
         run = self._run
         booted_ns = self._last_boot_ns(node, at_ns)
-        if message := describe_restart_crash(self._faults, node, booted_ns, at_ns):
-            return Diagnosis(message)
+        crash = describe_restart_crash(self._faults, node, booted_ns, at_ns)
+        if crash.description:
+            return crash
 
         source = run.source(node, at_ns)
         failed_assertion = next(
@@ -338,7 +350,7 @@ class NodeDiagnoser:
         if lost := describe_latest_fault(self._faults, Effect.LOSES_DATA, source, at_ns):
             message += f", and {source} had lost its disk ({lost})"
         if failed_assertion == "commit-beyond-log":
-            return Diagnosis(message, rule=rule_broken_by("commit point within the log"))
+            return Diagnosis(message, rule=KINDS["commit point within the log"].rule)
         truncated_for_older_log = (
             failed_assertion == "truncate-committed"
             and source_end.term <= run.last_entry(node, at_ns).term

@@ -9,13 +9,13 @@ from __future__ import annotations
 from collections.abc import Collection, Iterable
 from typing import Final, NamedTuple
 
-from hearsay.analysis.diagnosis.diagnosis import NO_DIAGNOSIS, Diagnosis
 from hearsay.built_in_cluster.diagnosis.traces import (
     ClusterTraces,
     LogEnd,
     format_nodes,
     last_change_ns,
 )
+from hearsay.checker.verdicts.diagnosis import NO_DIAGNOSIS, Diagnosis
 from hearsay.histories.cluster.trace import Booted, PullFailed, SnapshotTaken, Voted, VoteSent
 from hearsay.histories.op import FOREVER
 from hearsay.histories.text.formatting import format_count, format_seconds, format_times
@@ -221,14 +221,14 @@ def _diagnose_failed_pulls(
 
     sources = tuple(sorted({pull.source for pull in failed}))
     lag = max(run.last_entry(source, failed[0].at).index for source in sources) - own_end.index
-    backlog = f". It was {format_count(lag, 'entry')} behind" if lag > 0 else ""
     return Diagnosis(
         f"from {format_seconds(failed[0].at)} on,"
         f" {node} gave up {len(failed)} pulls because no answer"
-        f" came from {format_nodes(sources)}, with no fault active{backlog}",
+        f" came from {format_nodes(sources)}, with no fault active",
         sources,
         failed[0].at,
         RULE_ANSWER_PULL,
+        remarks=(f"it was {format_count(lag, 'entry')} behind",) if lag > 0 else (),
     )
 
 
@@ -250,11 +250,11 @@ def _diagnose_refused_pulls(
         message = f"{prefix}, although {source} has {node}'s last entry, {entry}"
         return Diagnosis(message, (source,), at_ns, RULE_SEND_ENTRIES)
     if (source_term := run.last_entry(source, at_ns).term) > own_end.term:
-        message = (
-            f"{prefix}. The log of {source} ends in the later term {source_term},"
+        remark = (
+            f"the log of {source} ends in the later term {source_term},"
             f" but {node} never dropped its own conflicting {entry}"
         )
-        return Diagnosis(message, (node,), at_ns, RULE_ROLL_BACK)
+        return Diagnosis(prefix, (node,), at_ns, RULE_ROLL_BACK, remarks=(remark,))
     return NO_DIAGNOSIS
 
 
@@ -281,11 +281,11 @@ def _diagnose_stuck_pull(run: ClusterTraces, node: str, healed_ns: int, until_ns
         return NO_DIAGNOSIS
     return Diagnosis(
         f"{node} has received no entry from {source} since {format_seconds(since_ns)},"
-        f" although {source} has"
-        f" newer ones. {node} kept waiting instead of pulling again",
+        f" although {source} has newer ones",
         (node,),
         since_ns,
         RULE_PULL_TIMEOUT,
+        remarks=(f"{node} kept waiting instead of pulling again",),
     )
 
 

@@ -8,18 +8,16 @@ from typing import Final, NamedTuple
 
 from msgspec.structs import replace
 
-from hearsay.analysis.diagnosis.diagnosis import (
-    NO_DIAGNOSIS,
-    Diagnosis,
-    culprit_of,
-    diagnose_by_faults,
-)
+from hearsay.analysis.diagnosis.diagnosis import diagnose_by_faults
 from hearsay.built_in_cluster.adapter.client_log import ANSWERED, Attempt
 from hearsay.built_in_cluster.diagnosis.node_anomalies import NodeDiagnoser
 from hearsay.checker.linearizability.explanation.phrases import OpDescriber
 from hearsay.checker.symptoms import DUPLICATE
+from hearsay.checker.verdicts.concurrent_writes import wrong_answer_of
+from hearsay.checker.verdicts.diagnosis import NO_DIAGNOSIS, Diagnosis, told_as
+from hearsay.checker.verdicts.proofs import Outage
 from hearsay.checker.verdicts.verdict import Anomaly
-from hearsay.histories.calls.call import Append, Failed, Ok, Read
+from hearsay.histories.calls.call import Append, Failed, Read
 from hearsay.histories.cluster.trace import (
     Answered,
     Appended,
@@ -33,7 +31,7 @@ from hearsay.histories.cluster.trace import (
 from hearsay.histories.final_reads import steps_of
 from hearsay.histories.history import History
 from hearsay.histories.op import Op, precedes
-from hearsay.histories.text.formatting import format_times, join_sentences
+from hearsay.histories.text.formatting import format_times
 from hearsay.histories.text.notation import time_formatter_for
 
 RULE_DEFINITE_FAILURE: Final = (
@@ -110,7 +108,7 @@ class TraceDiagnoser:
         """Return the diagnosis of ``anomaly``; its text is empty if no cause is known."""
         if not anomaly.evidence:
             found = self._node_diagnoser.explain(anomaly)
-            is_unexplained_outage = anomaly.span is not None and not found.description
+            is_unexplained_outage = isinstance(anomaly.proof, Outage) and not found.description
             return diagnose_by_faults(self._history, anomaly) if is_unexplained_outage else found
 
         count = len(self._history.ops)
@@ -126,9 +124,8 @@ class TraceDiagnoser:
         self, anomaly: Anomaly, ops: Sequence[Op], describer: OpDescriber
     ) -> Diagnosis:
         """Look for a lost write, then for one applied twice; else describe the answering node."""
-        answered = [op for op in ops if isinstance(op.outcome, Ok)]
         # The culprit is the operation that got the impossible answer.
-        if (culprit := culprit_of(anomaly, answered)) is None:
+        if (culprit := wrong_answer_of(anomaly, self._history)) is None:
             return NO_DIAGNOSIS
 
         entries = [self._entries[op.index] for op in ops if op.index in self._entries]
@@ -233,7 +230,7 @@ class TraceDiagnoser:
                 message += f". When the request was sent, {node} had not yet applied {missed}"
         sent_ns = culprit.completed if attempt is None else attempt.departed
         faults = self._node_diagnoser.describe_circumstances([node], sent_ns)
-        return Diagnosis(join_sentences(retry_note, message, faults), (node,))
+        return told_as(retry_note, message, faults, of=Diagnosis(nodes=(node,)))
 
     def _answering_node(self, op: Op) -> str:
         """Return the node that answered ``op``; "" if that is unknown."""

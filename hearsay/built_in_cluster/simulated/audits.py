@@ -15,6 +15,7 @@ from hearsay.base.stored_data.documents import (
     write_document,
 )
 from hearsay.checker.verdicts.causes import Cause
+from hearsay.checker.verdicts.proofs import NodeEvents
 from hearsay.checker.verdicts.severity import Severity
 from hearsay.checker.verdicts.verdict import (
     Anomaly,
@@ -24,7 +25,6 @@ from hearsay.checker.verdicts.verdict import (
     Verdict,
     conclude,
 )
-from hearsay.histories.cluster.trace import describe_clients
 from hearsay.histories.text.formatting import format_seconds
 from hearsay.store.store import RunDirectory
 from hearsay.system_under_test.gossip_raft.simulation.audits.catalogue import AuditReport
@@ -41,14 +41,12 @@ def check_audits(report: AuditReport) -> Verdict:
     anomaly = Anomaly(
         kind=violation.audit,
         severity=Severity.WRONG_STEP,
-        explanation=describe_clients(
-            f"at {format_seconds(violation.at_ns)}, {violation.explanation}"
-        ),
+        explanation=f"at {format_seconds(violation.at_ns)}, {violation.explanation}",
         source=f"'hearsay docs protocol', {violation.source}; audited in {violation.location}",
         rule=violation.rule,
         at=violation.at_ns,
         nodes=(violation.culprit,),
-        node_events=tuple((violation.culprit, event) for event in violation.events),
+        proof=NodeEvents(tuple((violation.culprit, event) for event in violation.events)),
         details=(f"the message of that step, {violation.message}",) if violation.message else (),
     )
     return Invalid((anomaly,))

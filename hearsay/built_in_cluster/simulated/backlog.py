@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from collections import deque
 from collections.abc import Mapping, Sequence
-from typing import Final
 
 from hearsay.checker.verdicts.severity import Severity
 from hearsay.checker.verdicts.verdict import Anomaly, Invalid, Observations, Verdict, conclude
@@ -16,8 +15,6 @@ from hearsay.histories.cluster.trace import (
     RoleChanged,
     TermAdopted,
 )
-
-SOURCE: Final = "Welsh, Culler & Brewer 2001 (SEDA): admission control; Raft sets no backlog limit"
 
 
 def check_backlog(traces: Mapping[str, Sequence[NodeEvent]], entries_max: int) -> Verdict:
@@ -55,8 +52,6 @@ def _anomaly(node: str, event: Appended, backlog: int, entries_max: int) -> Anom
     return Anomaly(
         kind="unbounded backlog",
         severity=Severity.NODE_TROUBLE,
-        source=SOURCE,
-        evidence=(),
         explanation=f"{node}, leader of term {event.term}, appended entry {event.index} at"
         f" {event.at / 1e9:.3f} s, and so held {backlog} uncommitted entries of its own; its"
         f" configuration allows only {entries_max}",

@@ -24,13 +24,14 @@ from typing import Any, Final, NamedTuple, TypeAlias
 
 from msgspec.structs import replace
 
-from hearsay.analysis.diagnosis.diagnosis import culprit_of
 from hearsay.built_in_cluster.simulated.plan import SimulatedPlan
 from hearsay.built_in_cluster.simulated.run import SimulationResult, simulate
+from hearsay.checker.verdicts.concurrent_writes import wrong_answer_of
+from hearsay.checker.verdicts.diagnosis import Diagnosis
+from hearsay.checker.verdicts.failure import blamed_nodes
 from hearsay.checker.verdicts.verdict import Anomaly
 from hearsay.histories.cluster.event import NodeDied
 from hearsay.histories.cluster.trace import UNSTAMPED, NodeEvent
-from hearsay.histories.op import FOREVER
 from hearsay.system_under_test import gossip_raft
 from hearsay.system_under_test.gossip_raft import simulation
 from hearsay.system_under_test.gossip_raft.core.node import Node
@@ -80,12 +81,13 @@ class RecordedStep:
     is_helper: bool = False
 
 
-def find_step(plan: SimulatedPlan, anomaly: Anomaly) -> tuple[StepId, str] | None:
+def find_step(
+    plan: SimulatedPlan, anomaly: Anomaly, diagnosis: Diagnosis
+) -> tuple[StepId, str] | None:
     """Return the step to blame for ``anomaly``, and words that say why; ``None`` if none is."""
-    # A diagnosis may have moved ``at`` back to the cause; ``until`` is then when it showed.
-    recorder = _Tracer(until_ns=anomaly.until or anomaly.at or 0)
+    recorder = _Tracer(until_ns=anomaly.at or 0)
     simulated = recorder.simulate(plan)
-    return next(_Suspects(recorder.steps[::-1], anomaly, simulated).by_certainty(), None)
+    return next(_Suspects(recorder.steps[::-1], anomaly, diagnosis, simulated).by_certainty(), None)
 
 
 def debug(plan: SimulatedPlan, step: StepId) -> None:
@@ -100,6 +102,7 @@ class _Suspects:
 
     latest_first: Sequence[RecordedStep]
     anomaly: Anomaly
+    diagnosis: Diagnosis
     simulated: SimulationResult
 
     def by_certainty(self) -> Iterator[tuple[StepId, str]]:
@@ -137,20 +140,24 @@ class _Suspects:
                 yield step.id, f"the step in which {node} breaks the invariant '{kind}'"
 
     def _wrong_answer(self) -> Iterator[tuple[StepId, str]]:
-        ops = map(self.simulated.history().op, self.anomaly.evidence)
-        culprit = culprit_of(self.anomaly, [op for op in ops if op.completed != FOREVER])
+        culprit = wrong_answer_of(self.anomaly, self.simulated.history())
         if culprit is None:
             return
 
-        for step in self._between(culprit.invoked, min(culprit.completed, self.anomaly.at or 0)):
+        for step in self._between(culprit.invoked, min(culprit.completed, self._cause_ns)):
             if f"p{culprit.process}" in step.targets:
                 yield step.id, f"the step in which {step.node} answers op {culprit.index}"
 
     def _last_actions(self) -> Iterator[tuple[StepId, str]]:
-        for step in self._between(0, self.anomaly.at or 0):
-            if step.node in self.anomaly.nodes and (step.events or step.targets):
+        nodes = blamed_nodes(self.anomaly, self.diagnosis)
+        for step in self._between(0, self._cause_ns):
+            if step.node in nodes and (step.events or step.targets):
                 why = f"the last action of {step.node}, since no single step is proven wrong"
                 yield step.id, why
+
+    @property
+    def _cause_ns(self) -> int:
+        return self.diagnosis.at or self.anomaly.at or 0
 
     def _between(self, since_ns: int, until_ns: int) -> Iterator[RecordedStep]:
         return (step for step in self.latest_first if since_ns <= step.id.at_ns <= until_ns)

@@ -17,6 +17,7 @@ from hearsay.built_in_cluster.simulated.run import simulate
 from hearsay.built_in_cluster.simulated.shrinking.from_live_run import plan_from_live_run
 from hearsay.built_in_cluster.simulated.shrinking.simplify import simplify_simulated
 from hearsay.checker.interface.base import Budget
+from hearsay.checker.verdicts.diagnosis import Diagnosis
 from hearsay.checker.verdicts.verdict import Anomaly, Verdict
 from hearsay.options.options import GivenOptions, RunOptions, as_arguments
 from hearsay.options.user_objects import NO_OBJECTS, UserObjects
@@ -66,8 +67,10 @@ class SimulatedWorld(InMemory, Simulator[SimulatedPlan]):
     def verdicts(self, plan: SimulatedPlan, budget: Budget) -> Mapping[str, Verdict]:
         return simulate(plan).verdicts(budget)
 
-    def step_to_blame(self, plan: SimulatedPlan, anomaly: Anomaly) -> Breakpoint | None:
-        if (found := find_step(plan, anomaly)) is None:
+    def step_to_blame(
+        self, plan: SimulatedPlan, anomaly: Anomaly, diagnosis: Diagnosis
+    ) -> Breakpoint | None:
+        if (found := find_step(plan, anomaly, diagnosis)) is None:
             return None
         step, description = found
         return Breakpoint(step.at_ns, description, partial(debug, plan, step))

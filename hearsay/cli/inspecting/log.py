@@ -36,7 +36,7 @@ from hearsay.histories.text.notation import (
     time_formatter_for,
 )
 from hearsay.options.limits import require_known
-from hearsay.report.data import Narrative, keys_in, span_of
+from hearsay.report.data import Narrative, keys_in, span_of_cause
 from hearsay.report.logs.log import SOURCES, read_run_log
 from hearsay.report.logs.narrative import MARGIN_NS, narrative_of
 from hearsay.report.logs.node_logs import LogLine
@@ -180,7 +180,7 @@ def _failure_narrative(run: RunDirectory, within_ms: float) -> Narrative | None:
     journal = read_journal(run.journal)
     history = history_of(journal)
     traces = read_traces(run, journal)
-    span = span_of(verdict.anomalies[0], history)
+    span = span_of_cause(verdict.anomalies[0], verdict, history)
     arrows = read_messages_near(run, journal, span.at_ns).arrows if span else ()
     return narrative_of(
         failure_of(verdict),

@@ -10,7 +10,7 @@ from hearsay.base.units import MS
 from hearsay.checker.verdicts.verdict import Invalid
 from hearsay.histories.history import History
 from hearsay.histories.op import FOREVER, Op
-from hearsay.report.data import span_of
+from hearsay.report.data import span_of_cause
 from hearsay.store.store import RunDirectory
 
 FAILURE: Final = "failure"
@@ -63,7 +63,7 @@ def window_around(
         problem = "this run has no known failure; 'hearsay check' checks it again"
         raise BadOption("--around", problem)
     first = verdict.anomalies[0]
-    if (span := span_of(first, history)) is None:
+    if (span := span_of_cause(first, verdict, history)) is None:
         raise BadOption("--around", "the time of this run's failure is not known")
     margin_ns = within_ms * MS
     return Window(

@@ -22,7 +22,7 @@ from hearsay.base.stored_data.documents import (
     read_document,
 )
 from hearsay.base.wall_clock import monotonic_seconds
-from hearsay.checker.verdicts.anomalies import name_of_kind
+from hearsay.checker.verdicts.anomalies import title_of
 from hearsay.checker.verdicts.verdict import Invalid, Verdict
 from hearsay.cli.output.terminal import Terminal
 from hearsay.cli.running.progress_line import ProgressLine
@@ -147,7 +147,7 @@ class _Outcome(NamedTuple):
 def _first_anomaly_name(verdict: Verdict) -> str:
     if not isinstance(verdict, Invalid):
         return ""
-    return name_of_kind(verdict.anomalies[0].kind)
+    return title_of(verdict.anomalies[0])
 
 
 def _summary(until_s: float, outcomes: Sequence[_Outcome]) -> str:

@@ -98,7 +98,8 @@ def debug_run(run: RunDirectory) -> ExitCode:
             "--pdb", f"the replay of {run.path} is {result.word}: no step breaks a rule"
         )
     most_specific = failure_of(verdict).leading[-1]  # The wrong step, if that is known.
-    if (step := simulator.step_to_blame(plan, most_specific)) is None:
+    step = simulator.step_to_blame(plan, most_specific, verdict.diagnosis_of(most_specific))
+    if step is None:
         raise BadOption("--pdb", f"no step of a node is to blame; see {run.command('log')}")
 
     console = Terminal()

@@ -7,33 +7,37 @@ from dataclasses import dataclass
 from typing import Any, Final
 
 from hearsay.base.units import MS
-from hearsay.checker.verdicts.anomalies import caption_of, headline_of, name_of_kind
-from hearsay.checker.verdicts.failure import diagnosis_of, failure_of, rule_of
-from hearsay.checker.verdicts.verdict import Anomaly, AnomalySpan, Invalid, Verdict
+from hearsay.checker.verdicts.anomalies import caption_of, headline_of, title_of
+from hearsay.checker.verdicts.diagnosis import Diagnosis
+from hearsay.checker.verdicts.failure import (
+    blamed_nodes,
+    describe_cause,
+    failure_of,
+    hint_at,
+    rule_for,
+)
+from hearsay.checker.verdicts.proofs import (
+    ClientError,
+    Operations,
+    Outage,
+    Span,
+    Transactions,
+)
+from hearsay.checker.verdicts.verdict import Anomaly, Invalid, Verdict
 from hearsay.histories.history import History
-from hearsay.report.data import ReportData, failing_keys, span_of
+from hearsay.histories.text.notation import describe_op, time_formatter_for
+from hearsay.report.data import ReportData, failing_keys, span_of, span_of_cause
 from hearsay.report.html.cycles import draw_cycle, names_in_cycle
 from hearsay.report.html.op_diagram import Drawing, layout_ops
 from hearsay.report.html.script_json import UNKNOWN, Json
 from hearsay.report.log_diff import log_diff_rows
-from hearsay.report.wording import relevant_elements, shorten
+from hearsay.report.wording import concurrent_writes, describe_error, relevant_elements, shorten
 
 ANOMALIES_MAX: Final = 50
 """The number of anomalies shown with their evidence; a broken node can cause thousands."""
 
 _LEAD_IN_NS: Final = 100 * MS
 """A report begins at least this long before a node broke an invariant."""
-
-
-FILTERS: Final[Mapping[str, Callable[..., Any]]] = {
-    "caption": caption_of,
-    "headline": headline_of,
-    "kind_name": name_of_kind,
-    "rule": rule_of,
-    "diagnosis": diagnosis_of,
-    "log_rows": log_diff_rows,
-}
-"""The filters that ``failure.html`` uses."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -44,6 +48,9 @@ class AnomalyView:
         number: Its position on the page, counted from 0.
         is_first: True if it is the first of its kind.
         span: The time at which it happened, or ``None`` if that is unknown.
+        diagnosis: Its likely cause; ``rule``, ``cause`` and ``hint`` are the texts to show.
+        nodes: The nodes to blame.
+        concurrent: A caption, and a line for each write that overlaps its wrong answer.
         drawing: A timeline of its operations; ``None`` if it is a cycle or has no operations.
         cycle: Its dependency cycle as an ``<svg>`` element, if it is one.
     """
@@ -51,9 +58,23 @@ class AnomalyView:
     number: int
     anomaly: Anomaly
     is_first: bool
-    span: AnomalySpan | None
+    span: Span | None
+    diagnosis: Diagnosis
+    rule: str
+    cause: str
+    hint: str
+    nodes: tuple[str, ...]
+    concurrent: tuple[str, Sequence[tuple[int, str]]]
     drawing: Drawing | None
     cycle: str | None
+
+    @property
+    def has_named_transactions(self) -> bool:
+        return isinstance(self.anomaly.proof, Transactions)
+
+    @property
+    def errors(self) -> tuple[ClientError, ...]:
+        return self.anomaly.proof.errors if isinstance(self.anomaly.proof, Outage) else ()
 
 
 def anomaly_views(report: ReportData) -> tuple[AnomalyView, ...]:
@@ -63,20 +84,33 @@ def anomaly_views(report: ReportData) -> tuple[AnomalyView, ...]:
     """
     if not isinstance(report.verdict, Invalid):
         return ()
-    failure = failure_of(report.verdict)
+    verdict = report.verdict
+    failure = failure_of(verdict)
     firsts = (*failure.leading, *failure.others)
-    ordered = (*firsts, *(anomaly for anomaly in report.verdict.anomalies if anomaly not in firsts))
+    ordered = (*firsts, *(anomaly for anomaly in verdict.anomalies if anomaly not in firsts))
     return tuple(
         AnomalyView(
             number=number,
             anomaly=anomaly,
             is_first=number < len(firsts),
             span=span_of(anomaly, report.history),
+            diagnosis=(diagnosis := verdict.diagnosis_of(anomaly)),
+            rule=rule_for(anomaly, diagnosis),
+            cause=describe_cause(anomaly, diagnosis),
+            hint=hint_at(anomaly, diagnosis),
+            nodes=blamed_nodes(anomaly, diagnosis),
+            concurrent=_concurrent(anomaly, report.history),
             drawing=None if anomaly.cycle else _drawing(anomaly, report),
             cycle=draw_cycle(anomaly, report.history),
         )
         for number, anomaly in enumerate(ordered[:ANOMALIES_MAX])
     )
+
+
+def _concurrent(anomaly: Anomaly, history: History) -> tuple[str, list[tuple[int, str]]]:
+    caption, writes = concurrent_writes(anomaly, history)
+    clock = time_formatter_for(writes)
+    return caption, [(op.index, describe_op(op, clock)) for op in writes]
 
 
 def _drawing(anomaly: Anomaly, report: ReportData) -> Drawing | None:
@@ -99,7 +133,8 @@ def lead_ins_ns(verdict: Verdict) -> Iterator[int]:
     if isinstance(verdict, Invalid):
         for anomaly in verdict.anomalies:
             if anomaly.at is not None and not anomaly.evidence:
-                yield max(0, anomaly.at - _LEAD_IN_NS)
+                cause_ns = verdict.diagnosis_of(anomaly).at
+                yield max(0, (anomaly.at if cause_ns is None else cause_ns) - _LEAD_IN_NS)
 
 
 def elements_by_op(anomalies: Sequence[Anomaly], history: History) -> dict[int, Sequence[str]]:
@@ -119,23 +154,41 @@ def cause_position(verdict: Verdict) -> int:
     return failure.leading.index(failure.cause)
 
 
-def anomalies_payload(anomalies: Sequence[Anomaly], history: History, end_ns: int) -> list[Json]:
-    """Return the anomalies as JSON objects; the times are -1 if they are unknown."""
+def anomalies_payload(anomalies: Sequence[Anomaly], report: ReportData, end_ns: int) -> list[Json]:
+    """Return the anomalies as JSON objects; the times are -1 if they are unknown.
+
+    The moment and the nodes of each are those of the step that its diagnosis tells.
+    """
+    verdict, history = report.verdict, report.history
+    if not isinstance(verdict, Invalid):
+        return []
+
     listed: list[Json] = []
     for anomaly in anomalies:
-        span = span_of(anomaly, history) or AnomalySpan(UNKNOWN, UNKNOWN, UNKNOWN)
+        span = span_of_cause(anomaly, verdict, history) or Span(UNKNOWN, UNKNOWN, UNKNOWN)
+        nodes = blamed_nodes(anomaly, verdict.diagnosis_of(anomaly))
         listed.append(
             {
-                "kind": shorten(name_of_kind(anomaly.kind)),
+                "kind": shorten(title_of(anomaly)),
                 "at": min(span.at_ns, end_ns),
                 "from": min(span.began_ns, end_ns),
                 "to": min(span.ended_ns, end_ns),
                 "evidence": list(anomaly.evidence),
                 "culprit": anomaly.culprit,
-                "order": list(anomaly.order),
-                "nodes": [shorten(node) for node in anomaly.nodes],
+                "order": list(anomaly.proof.order) if isinstance(anomaly.proof, Operations) else [],
+                "nodes": [shorten(node) for node in nodes],
                 "names": {str(op): name for op, name in names_in_cycle(anomaly).items()},
                 "keys": [shorten(key) for key in failing_keys(anomaly, history)],
             }
         )
     return listed
+
+
+FILTERS: Final[Mapping[str, Callable[..., Any]]] = {
+    "caption": caption_of,
+    "headline": headline_of,
+    "kind_title": title_of,
+    "error": describe_error,
+    "log_rows": log_diff_rows,
+}
+"""The filters that ``failure.html`` uses."""

@@ -12,7 +12,7 @@ from dataclasses import dataclass, replace
 from itertools import groupby, product
 from typing import Final, NamedTuple
 
-from hearsay.checker.verdicts.verdict import Dependency
+from hearsay.checker.verdicts.proofs import Dependency
 from hearsay.histories.calls.call import Ok
 from hearsay.histories.final_reads import full_key, steps_of
 from hearsay.histories.history import History

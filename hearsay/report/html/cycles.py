@@ -20,7 +20,8 @@ from itertools import accumulate
 from typing import Final, NamedTuple
 
 from hearsay.base.printable import printable
-from hearsay.checker.verdicts.verdict import Anomaly, Dependency
+from hearsay.checker.verdicts.proofs import Dependency
+from hearsay.checker.verdicts.verdict import Anomaly
 from hearsay.histories.history import History
 from hearsay.report.html.cycle_boxes import Box, boxes_of
 from hearsay.report.wording import shorten

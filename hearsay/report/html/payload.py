@@ -307,7 +307,7 @@ def payload_of(
         "series": series_payload(columns, began_ns, end_ns),
         "continuations": _continuations(data.bisection) if data.bisection else None,
         "unavailable": [[window.began, window.ended, text] for window, text in outages],
-        "anomalies": anomalies_payload(anomalies, data.history, end_ns),
+        "anomalies": anomalies_payload(anomalies, data, end_ns),
         "cause": cause_position(data.verdict),
         "logs": logs,
         "cluster": {**cluster, "names": names.as_list()},

@@ -7,7 +7,6 @@ explain it, such as a broken invariant.  An ``Arrow`` is one message of the repo
 
 from __future__ import annotations
 
-import re
 from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
 from dataclasses import replace
 from itertools import groupby
@@ -16,11 +15,12 @@ from typing import Final
 
 from hearsay.analysis.diagnosis.messages import Arrow
 from hearsay.base.printable import printable
-from hearsay.base.units import MS, SECOND, Nanos
+from hearsay.base.units import MS, Nanos
 from hearsay.checker.losses.missed_writes import lost_addition
 from hearsay.checker.verdicts.anomalies import headline_of
-from hearsay.checker.verdicts.failure import Failure
-from hearsay.checker.verdicts.verdict import Anomaly, AnomalySpan
+from hearsay.checker.verdicts.failure import Failure, blamed_nodes
+from hearsay.checker.verdicts.proofs import Span
+from hearsay.checker.verdicts.verdict import Anomaly
 from hearsay.histories.calls.call import Failed
 from hearsay.histories.cluster import trace
 from hearsay.histories.cluster.event import Event, Note, without_calls
@@ -30,7 +30,7 @@ from hearsay.histories.journal.messages import is_client, read_messages
 from hearsay.histories.op import FOREVER, Op
 from hearsay.histories.text.formatting import format_count, format_seconds, list_names
 from hearsay.histories.text.notation import describe_key
-from hearsay.report.data import Narrative, failing_keys, keys_in, span_of
+from hearsay.report.data import Narrative, failing_keys, keys_in, span_of, span_of_cause
 from hearsay.report.logs.log import (
     journal_lines,
     message_line,
@@ -40,6 +40,7 @@ from hearsay.report.logs.log import (
 )
 from hearsay.report.logs.node_logs import LogLine, NodeLogs
 from hearsay.report.wording import (
+    concurrent_writes,
     describe_answer,
     describe_call,
     relevant_elements,
@@ -66,8 +67,6 @@ _MESSAGES_BEFORE: Final = 12
 """The number of messages that are shown before a violation."""
 _MESSAGES_AFTER: Final = 3
 _TRAFFIC: Final = ("operations", "messages")
-_TIME: Final = re.compile(r"(\d+\.\d{3,}) s\b")
-"""A diagnosis, even a user's, cites a fault or an event by its time."""
 
 
 def narrative_of(
@@ -91,20 +90,23 @@ def narrative_of(
         HistoryError: The record of messages cannot be read.
     """
     anomaly = failure.headline
-    if (span := span_of(anomaly, history)) is None:
+    if (span := span_of_cause(anomaly, failure.verdict, history)) is None:
         return None
     begin_ns, end_ns = span.began_ns - margin_ns, span.ended_ns + margin_ns
     keys = failing_keys(anomaly, history)
     observations = read_observations(run.observations)
     logs = NodeLogs(run.logs(), observations, run.read_record().clock_origin_ns)
     violations_causes_first = [
-        _violation_line(leading, dated.at_ns)
+        _violation_line(leading, dated.at_ns, failure)
         for leading in reversed(failure.leading)
         if (dated := span_of(leading, history))
     ]
+    violations_causes_first[:0] = _cause_lines(failure)
     violation_times_ns = [line.at for line in violations_causes_first]
-    printed_times_to_keep = _starts_of_active_faults(history, [begin_ns, *violation_times_ns])
-    printed_times_to_keep |= _times_in_diagnosis(failure)
+    cited_ns = _bounds_of_active_faults(history, [begin_ns, *violation_times_ns])
+    cited_ns.update(failure.diagnosis.moments, violation_times_ns)
+    # A fault, the exit of its process and the node's last event have slightly different times.
+    printed_times_to_keep = set(map(format_seconds, cited_ns))
 
     def is_shown(line: LogLine) -> bool:
         return (
@@ -198,29 +200,34 @@ def _abridged(
     return tuple(kept)
 
 
-def _starts_of_active_faults(history: History, moments_ns: Sequence[int]) -> set[str]:
-    """Return the printed start times of the faults that were at work at any of these moments."""
+def _bounds_of_active_faults(history: History, moments_ns: Sequence[int]) -> set[int]:
+    """Return the starts and ends of the faults that were at work at any of these moments."""
     return {
-        format_seconds(fault.began)
+        bound_ns
         for fault in history.faults
         if any(fault.began <= at_ns <= fault.ended for at_ns in moments_ns)
+        for bound_ns in (fault.began, fault.ended)
     }
 
 
-def _times_in_diagnosis(failure: Failure) -> set[str]:
-    """Return the printed times, such as "3.250 s" if the diagnosis says "the kill at 3.250 s"."""
-    diagnosis = " ".join((failure.diagnosis, *failure.cause.candidates))
-    return {format_seconds(round(float(time) * SECOND)) for time in _TIME.findall(diagnosis)}
-
-
-def _violation_line(anomaly: Anomaly, at_ns: int) -> LogLine:
+def _violation_line(anomaly: Anomaly, at_ns: int, failure: Failure) -> LogLine:
+    nodes = anomaly.nodes or failure.verdict.diagnosis_of(anomaly).nodes
     return LogLine(
         at=Nanos(at_ns),
         source="violation",
-        who=",".join(anomaly.nodes),
+        who=",".join(nodes),
         text=printable(headline_of(anomaly)),
         is_proof=True,
     )
+
+
+def _cause_lines(failure: Failure) -> list[LogLine]:
+    """Return a line for the step that the diagnosis tells, if that has a time of its own."""
+    cause = failure.diagnosis
+    if cause.at in (None, failure.cause.at) or not cause.description:
+        return []
+    who, text = ",".join(cause.nodes), printable(cause.description)
+    return [LogLine(at=Nanos(cause.at or 0), source="cause", who=who, text=text, is_proof=True)]
 
 
 def _is_phase_note(event: Event) -> bool:
@@ -228,18 +235,20 @@ def _is_phase_note(event: Event) -> bool:
 
 
 def _op_lines(
-    anomaly: Anomaly, history: History, span: AnomalySpan, keys: Sequence[str]
+    anomaly: Anomaly, history: History, span: Span, keys: Sequence[str]
 ) -> Iterator[LogLine]:
     """Yield a line for each operation, at the time of its answer if it has one."""
     if not keys:
         return
 
+    _, concurrent = concurrent_writes(anomaly, history)
     proof = frozenset(anomaly.evidence)
+    cited = proof | {op.index for op in concurrent}
     elements = relevant_elements(anomaly, history)
     for op in history.ops:
         at = op.invoked if op.completed == FOREVER else op.completed
         is_near = op.invoked <= span.ended_ns and at >= span.began_ns
-        if op.index in proof or (is_near and _may_touch(op, keys)):
+        if op.index in cited or (is_near and _may_touch(op, keys)):
             yield LogLine(
                 at=at,
                 source="operations",
@@ -281,19 +290,20 @@ def _node_lines(
 
 
 def _arrow_lines(
-    arrows: Sequence[Arrow], failure: Failure, span: AnomalySpan
+    arrows: Sequence[Arrow], failure: Failure, span: Span
 ) -> tuple[list[LogLine], list[LogLine]]:
     """Return the last messages of the blamed nodes before the violation, and the first after it.
 
     The messages that a node handled in a wrong step are part of the proof, wherever they are.
     """
-    nodes = {node for anomaly in failure.leading for node in anomaly.nodes}
-    # An anomaly that cites no operations is a wrong step of its nodes, at its time.
+    diagnosed = [(anomaly, failure.verdict.diagnosis_of(anomaly)) for anomaly in failure.leading]
+    nodes = {node for anomaly, cause in diagnosed for node in blamed_nodes(anomaly, cause)}
+    # An anomaly that cites no operations is a wrong step of its nodes, or follows from one.
     wrong_steps = {
-        (node, anomaly.at)
-        for anomaly in failure.leading
+        (node, anomaly.at if cause.at is None else cause.at)
+        for anomaly, cause in diagnosed
         if not anomaly.evidence
-        for node in anomaly.nodes
+        for node in blamed_nodes(anomaly, cause)
     }
     # If a client is blamed, no arrow names it, since all clients share one lane. Then take all.
     arrows_of_blamed = [arrow for arrow in arrows if nodes & {arrow.source, arrow.target}] or arrows

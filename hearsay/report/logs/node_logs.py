@@ -32,7 +32,7 @@ class LogLine:
 
     Attributes:
         at: Nanoseconds on the clock of the journal; ``FOREVER`` for a log's line without a time.
-        source: One of ``SOURCES``, or "violation".
+        source: One of ``SOURCES``, "violation" or "cause".
         who: A node, a client process ("p4"), or "" for the run as a whole.
         text: The event, in words.
         op: The number of the operation that began or ended, if any.

@@ -6,7 +6,7 @@ import pytest
 
 from hearsay.checker.by_workload.watch import WatchChecker
 from hearsay.checker.interface.base import Budget
-from hearsay.checker.verdicts.anomalies import rule_broken_by
+from hearsay.checker.verdicts.kinds import kind_named
 from hearsay.checker.verdicts.verdict import Inconclusive, Invalid, Valid, Verdict
 from hearsay.histories.text.notation_parser import parse_history
 
@@ -143,7 +143,7 @@ def test_a_broken_guarantee_is_found_and_explained(guarantee: str) -> None:
     verdict = checked(history)
     assert isinstance(verdict, Invalid)
     assert [(found.kind, found.explanation) for found in verdict.anomalies] == [(kind, message)]
-    assert rule_broken_by(kind)
+    assert kind_named(kind).rule
 
 
 @pytest.mark.parametrize("what", RIGHT)

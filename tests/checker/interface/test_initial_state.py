@@ -5,10 +5,16 @@ from __future__ import annotations
 import pytest
 
 from hearsay.checker.interface.initial_state import check_with_initial_calls, prepend_initial_calls
-from hearsay.checker.verdicts.verdict import Anomaly, Dependency, Invalid
+from hearsay.checker.verdicts.proofs import (
+    Dependency,
+    Operations,
+    Proof,
+    Transactions,
+)
+from hearsay.checker.verdicts.verdict import Anomaly, Invalid
 from hearsay.histories.history import History
 from hearsay.histories.initial_state import with_initial_state
-from hearsay.histories.op import FOREVER
+from hearsay.histories.op import FOREVER, INITIAL_STATE
 from hearsay.histories.text.notation_parser import parse_history
 
 
@@ -30,23 +36,23 @@ def test_the_added_calls_end_before_all_others_begin(
 ) -> None:
     extended = prepend_initial_calls(begun(start))
     assert [(op.invoked, op.completed) for op in extended.ops] == [(0, 0), *times]
-    assert [(op.index, op.process) for op in extended.ops] == [(0, 2), (1, 0), (2, 1)]
+    assert [(op.index, op.process) for op in extended.ops] == [(0, INITIAL_STATE), (1, 0), (2, 1)]
+    assert [op.who for op in extended.ops] == ["the initial state", "process 0", "process 1"]
     assert prepend_initial_calls(extended) == extended
 
 
 @pytest.mark.parametrize(
     ("found", "shown"),
     [
-        (
-            Anomaly("k", "process 1", evidence=(1, 2), order=(2,), culprit=1, cycle=cycle(1, 2)),
-            Anomaly("k", "process 1", evidence=(0, 1), order=(1,), culprit=0, cycle=cycle(0, 1)),
-        ),
-        (
-            Anomaly("k", "process 2", evidence=(0, 2), order=(0,), culprit=0, cycle=cycle(0, 2)),
-            Anomaly("k", "the initial state", evidence=(1,)),
-        ),
-        (Anomaly("k", "process 21"), Anomaly("k", "process 21")),
+        (Operations((1, 2), order=(2,), culprit=1), Operations((0, 1), order=(1,), culprit=0)),
+        (Operations((0, 2), order=(0,), culprit=0), Operations((1,))),
+        (Transactions((1, 2), cycle(1, 2)), Transactions((0, 1), cycle(0, 1))),
+        (Transactions((0, 2), cycle(0, 2)), Transactions((1,))),
+        (None, None),
     ],
 )
-def test_a_verdict_names_only_the_operations_of_the_history(found: Anomaly, shown: Anomaly) -> None:
-    assert check_with_initial_calls(begun(), lambda _: Invalid((found,))) == Invalid((shown,))
+def test_a_verdict_names_only_the_operations_of_the_history(
+    found: Proof | None, shown: Proof | None
+) -> None:
+    verdict = check_with_initial_calls(begun(), lambda _: Invalid((Anomaly("k", "", proof=found),)))
+    assert verdict == Invalid((Anomaly("k", "", proof=shown),))

@@ -46,5 +46,5 @@ def test_a_snapshot_with_two_values_for_a_key_is_left_out() -> None:
 
 
 def test_a_loss_is_more_severe_than_a_wrong_answer() -> None:
-    severities = [anomaly(kind, "", (), "").severity for kind in ("lost-write", "duplicate")]
+    severities = [anomaly(kind, (), "").severity for kind in ("lost-write", "duplicate")]
     assert severities == [Severity.LOSS, Severity.WRONG_ANSWER]

@@ -9,7 +9,8 @@ import pytest
 from hearsay.base.units import MS, SECOND, Nanos
 from hearsay.checker.liveness.onsets import fault_at_onset, faults_around_onset, with_onsets
 from hearsay.checker.verdicts.causes import Cause
-from hearsay.checker.verdicts.verdict import Anomaly, AnomalySpan, Inconclusive, Invalid
+from hearsay.checker.verdicts.proofs import Outage, Span
+from hearsay.checker.verdicts.verdict import Anomaly, Inconclusive, Invalid
 from hearsay.histories.history import FaultWindow, History
 from hearsay.histories.op import replace_fields
 from hearsay.histories.text.notation_parser import parse_history
@@ -60,7 +61,7 @@ def test_a_lack_of_progress_is_shown_with_the_fault_that_struck_when_it_began(ki
     assert anomaly.headline.startswith(
         "calls began to fail at 10.000 s, after a fault (kill of n1 at 9.900 s), and "
     )
-    assert span_of(anomaly, history) == AnomalySpan(10 * SECOND, 9_900 * MS, 14_900 * MS)
+    assert span_of(anomaly, history) == Span(10 * SECOND, 9_900 * MS, 14_900 * MS)
     assert anomaly.at == 58 * SECOND, "a death in between must still come first"
 
 
@@ -75,7 +76,8 @@ def test_the_onset_is_found_if_only_some_calls_fail(broken: str, beginning: str)
 @pytest.mark.parametrize(("kind", "broken"), [("never settles", ()), ("unexpected death", ("x",))])
 def test_other_anomalies_stay_where_they_are(kind: str, broken: tuple[str, ...]) -> None:
     anomaly = shown(kind, run(*broken))
-    assert (anomaly.headline, anomaly.span) == ("", None)
+    assert not anomaly.headline
+    assert not isinstance(anomaly.proof, Outage)
 
 
 def test_an_inconclusive_run_says_since_when_the_system_did_not_serve() -> None:
@@ -159,7 +161,8 @@ def test_the_node_that_fell_silent_first_dates_a_failed_recovery_of_several() ->
 
 def test_an_onset_without_a_fault_is_shown_with_the_three_seconds_after_it() -> None:
     anomaly = shown("stall", run("x", since_s=20))
-    assert anomaly.span == AnomalySpan(20 * SECOND, 20 * SECOND, 23 * SECOND)
+    assert isinstance(anomaly.proof, Outage)
+    assert anomaly.proof.onset == Span(20 * SECOND, 20 * SECOND, 23 * SECOND)
 
 
 def test_a_silent_node_is_shown_from_its_first_failed_call() -> None:
@@ -175,7 +178,7 @@ def test_calls_that_reached_no_node_accuse_the_system() -> None:
 
 
 def test_a_node_that_never_answered_has_no_onset() -> None:
-    assert shown("no-final-answer", run("n1", since_s=0)).span is None
+    assert not isinstance(shown("no-final-answer", run("n1", since_s=0)).proof, Outage)
 
 
 def test_writes_that_failed_long_before_the_reads_date_the_onset() -> None:
@@ -204,7 +207,8 @@ def test_a_fault_that_began_before_the_last_active_one_ended_is_a_candidate() ->
 
 @pytest.mark.parametrize(("count", "has_onset"), [(2, False), (3, True)])
 def test_an_onset_needs_three_failed_calls(count: int, *, has_onset: bool) -> None:
-    assert (shown("never settles", run("n1", since_s=50 - count)).span is not None) == has_onset
+    anomaly = shown("never settles", run("n1", since_s=50 - count))
+    assert isinstance(anomaly.proof, Outage) == has_onset
 
 
 def test_calls_that_began_to_fail_just_after_healing_date_a_failed_recovery() -> None:

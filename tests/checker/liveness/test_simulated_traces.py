@@ -10,7 +10,7 @@ from msgspec.structs import replace
 
 from hearsay.base.units import Nanos
 from hearsay.checker.liveness.simulated_traces import StepLimits, check_simulated_traces
-from hearsay.checker.verdicts.anomalies import rule_broken_by
+from hearsay.checker.verdicts.kinds import kind_named
 from hearsay.checker.verdicts.verdict import Anomaly, Inconclusive, Invalid, Valid
 from hearsay.histories.cluster.event import Event, FaultBegan, FaultEnded, NodeDied, Note
 from hearsay.histories.cluster.trace import (
@@ -67,7 +67,7 @@ def found(
         return ()
     assert isinstance(verdict, Invalid), verdict
     for anomaly in verdict.anomalies:
-        assert rule_broken_by(anomaly.kind), anomaly
+        assert kind_named(anomaly.kind).rule, anomaly
         assert anomaly.nodes, anomaly
         assert anomaly.at is not None, anomaly
     return verdict.anomalies

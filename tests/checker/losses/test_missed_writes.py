@@ -9,6 +9,8 @@ import pytest
 from hearsay.base.units import SECOND, Nanos
 from hearsay.checker.losses.lost_writes import with_losses
 from hearsay.checker.losses.missed_writes import accesses_of, lost_addition, with_short_proof
+from hearsay.checker.verdicts.anomaly_times import with_anomaly_times
+from hearsay.checker.verdicts.proofs import Operations
 from hearsay.checker.verdicts.verdict import Anomaly, Invalid
 from hearsay.histories.calls.call import Value
 from hearsay.histories.history import History
@@ -88,8 +90,8 @@ def test_a_loss_is_proved_by_the_first_read_from_which_on_it_lasts(
     [
         (Anomaly("nonlinearizable", "", symptom="stale-read", evidence=(0, 1, 2, 3)), True),
         (Anomaly("nonlinearizable", "", evidence=(0, 1, 2)), False),
-        (Anomaly("nonlinearizable", "", evidence=(1,), given="other answers"), True),
-        (Anomaly("other", "", evidence=(1,), given="other answers"), False),
+        (Anomaly("nonlinearizable", "", proof=Operations((1,), given="other answers")), True),
+        (Anomaly("other", "", proof=Operations((1,), given="other answers")), False),
     ],
 )
 def test_a_stale_read_replaces_only_a_proof_that_is_long_or_hides_answers(
@@ -107,10 +109,10 @@ def test_a_stale_read_replaces_only_a_proof_that_is_long_or_hides_answers(
 
 def test_a_proof_is_sorted_before_an_earlier_headline_but_shown_at_its_own_time() -> None:
     verdict = Invalid((replace(UNCLEAR, at=SECOND),))
-    proof = with_short_proof(verdict, STALE, (), in_real_time=True).anomalies[0]
-    assert proof.at is not None
-    assert proof.at < SECOND
-    assert proof.until == STALE.op(1).completed
+    dated = with_anomaly_times(with_short_proof(verdict, STALE, (), in_real_time=True), STALE)
+    assert isinstance(dated, Invalid)
+    assert [anomaly.at for anomaly in dated.anomalies] == [STALE.op(1).completed, SECOND]
+    assert STALE.op(1).completed > SECOND
 
 
 @pytest.mark.parametrize(

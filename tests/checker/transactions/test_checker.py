@@ -15,6 +15,7 @@ from hearsay.checker.transactions.checker import TransactionChecker
 from hearsay.checker.transactions.dependency_graph import dependency_graph
 from hearsay.checker.transactions.polygraph.solve import Solution
 from hearsay.checker.verdicts.causes import Cause
+from hearsay.checker.verdicts.proofs import Transactions
 from hearsay.checker.verdicts.verdict import Inconclusive, Invalid, Valid
 from hearsay.histories.text.notation_parser import parse_history
 
@@ -87,7 +88,7 @@ def test_a_cycle_is_given_as_data_too() -> None:
     edges = [(edge.earlier, edge.later, edge.kind, edge.key) for edge in anomaly.cycle]
     assert edges == [(1, 2, "realtime", ""), (2, 1, "rw", "x")]
     assert tuple(edge.why for edge in anomaly.cycle) == anomaly.details[2:4]
-    assert (anomaly.source, anomaly.has_legend) == ("Adya 1999", True)
+    assert (anomaly.source, type(anomaly.proof)) == ("Adya 1999", Transactions)
 
 
 @pytest.mark.parametrize("text", [TORN, TORN_TWICE, TORN_BLINDLY], ids=["cycle", "twice", "blind"])

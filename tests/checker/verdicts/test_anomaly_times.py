@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from hearsay.checker.verdicts.anomaly_times import visible_at, with_anomaly_times
+from hearsay.checker.verdicts.proofs import Operations
 from hearsay.checker.verdicts.verdict import Anomaly, Invalid
 from hearsay.histories.text.notation_parser import parse_history
 
@@ -18,7 +19,7 @@ def moments(*anomalies: Anomaly) -> list[int | None]:
 
 
 def anomaly(*evidence: int, at: int | None = None, culprit: int | None = None) -> Anomaly:
-    return Anomaly(kind="k", source="s", evidence=evidence, explanation="e", at=at, culprit=culprit)
+    return Anomaly("k", "e", at=at, proof=Operations(evidence, culprit) if evidence else None)
 
 
 def test_moment_is_the_last_answer_of_the_evidence() -> None:

@@ -14,8 +14,10 @@ from hearsay.checker.interface.base import Budget, Checker
 from hearsay.checker.linearizability.check import LinearizabilityChecker
 from hearsay.checker.liveness.liveness import check_liveness
 from hearsay.checker.models.register import CasRegister
-from hearsay.checker.verdicts.anomalies import headline_of
-from hearsay.checker.verdicts.failure import Failure, diagnosis_of, failure_of, rule_of
+from hearsay.checker.verdicts.anomalies import headline_of, rule_of
+from hearsay.checker.verdicts.diagnosis import Diagnosis, told_as
+from hearsay.checker.verdicts.failure import Failure, describe_cause, failure_of, rule_for
+from hearsay.checker.verdicts.proofs import Operations
 from hearsay.checker.verdicts.severity import Severity
 from hearsay.checker.verdicts.signature import signatures
 from hearsay.checker.verdicts.verdict import Anomaly, Invalid, Verdict, combine
@@ -70,7 +72,7 @@ def test_the_most_severe_leads_and_the_earliest_is_the_cause(
 def test_a_step_that_came_after_the_harm_is_not_its_cause() -> None:
     late = found("audit", Severity.WRONG_STEP, 9)
     failure = told(Invalid((STALE, late)))
-    assert (failure.step, failure.others, failure.diagnosis) == (None, (late,), "")
+    assert (failure.step, failure.others, failure.summary_of_cause) == (None, (late,), "")
 
 
 def test_the_console_has_that_order_and_folds_what_may_follow_from_the_wrong_step() -> None:
@@ -96,35 +98,38 @@ def test_without_a_wrong_step_two_further_kinds_are_told_and_the_rest_is_folded(
 
 
 def test_a_diagnosis_tells_only_the_first_wrong_step_in_three_sentences() -> None:
-    audit = replace(AUDIT, rule="it must not", diagnosis="one. Two")
-    failure = told(Invalid((audit, replace(LOG_MATCHING, diagnosis="the same step again"), STALE)))
+    audit = replace(AUDIT, rule="it must not")
+    diagnoses = {audit: told_as("one", "two"), LOG_MATCHING: Diagnosis("the same step again")}
+    failure = told(Invalid((audit, LOG_MATCHING, STALE), diagnoses=diagnoses))
     assert failure.cause == audit
-    assert failure.diagnosis == "the first wrong step: audit happened. But it must not. One"
+    assert failure.summary_of_cause == "the first wrong step: audit happened. But it must not. One"
 
 
 def test_a_step_that_another_node_provoked_is_told_from_that_node() -> None:
-    step = replace(COMMIT_RULE, diagnosis="n0 misled n1", rule="it must not")
-    failure = told(Invalid((step, LOG_MATCHING)))
-    assert failure.diagnosis == "the first wrong step: n0 misled n1. But it must not"
+    misled = {COMMIT_RULE: Diagnosis("n0 misled n1", rule="it must not")}
+    failure = told(Invalid((COMMIT_RULE, LOG_MATCHING), diagnoses=misled))
+    assert failure.summary_of_cause == "the first wrong step: n0 misled n1. But it must not"
 
 
 @pytest.mark.parametrize(
-    ("invariant", "is_cause"),
+    ("diagnosis", "is_cause"),
     [
-        (replace(LOG_MATCHING, diagnosis="n0 sent a wrong entry"), True),
-        (replace(LOG_MATCHING, diagnosis="n0 led", candidates=("kill of n0",)), False),
-        (LOG_MATCHING, False),
+        (Diagnosis("n0 sent a wrong entry"), True),
+        (Diagnosis("n0 led", candidates=("kill of n0",)), False),
+        (Diagnosis(), False),
     ],
 )
 def test_a_broken_invariant_is_the_cause_only_if_it_is_explained(
-    invariant: Anomaly, *, is_cause: bool
+    diagnosis: Diagnosis, *, is_cause: bool
 ) -> None:
-    assert told(Invalid((invariant, STALE))).cause == (invariant if is_cause else STALE)
+    failure = told(Invalid((LOG_MATCHING, STALE), diagnoses={LOG_MATCHING: diagnosis}))
+    assert failure.cause == (LOG_MATCHING if is_cause else STALE)
 
 
 def test_candidates_are_listed_below_the_third_sentence() -> None:
-    loss = replace(LOSS, diagnosis="one. Two. Three", candidates=("kill of n0", "kill of n1"))
-    assert failure_lines({"all": Invalid((loss,))}, History(()), "explain") == [
+    cause = Diagnosis("one", remarks=("two", "three"), candidates=("kill of n0", "kill of n1"))
+    verdict = Invalid((LOSS,), diagnoses={LOSS: cause})
+    assert failure_lines({"all": verdict}, History(()), "explain") == [
         "  Diagnosis: one. Two. Nothing shows which of these faults, if any, is the cause:",
         "    kill of n0",
         "    kill of n1",
@@ -191,20 +196,26 @@ def test_the_operations_of_the_headline_are_not_told_twice() -> None:
     assert told(Invalid((proof, again))).others == ()
     assert len(told(Invalid((proof, replace(again, evidence=(3, 4))))).others) == 1
 
-    same_answer = replace(again, symptom="stale-read", evidence=(0, 2), culprit=2)
-    assert told(Invalid((replace(proof, culprit=2), same_answer))).others == ()
+    same_answer = replace(
+        again, symptom="stale-read", evidence=(0, 2), proof=Operations((), culprit=2)
+    )
+    assert (
+        told(Invalid((replace(proof, proof=Operations((1, 2), culprit=2)), same_answer))).others
+        == ()
+    )
 
 
 @pytest.mark.parametrize(
-    ("times", "until", "expected"),
-    [((3,), None, 3), ((4,), None, None), ((2, 1), None, 1), ((4,), 4, 4)],
-    ids=["with the invariant", "after it", "the earliest", "before it became visible"],
+    ("times", "cause_at", "expected"),
+    [((3,), None, 3), ((4,), None, None), ((2, 1), None, 1), ((3,), 1, 3)],
+    ids=["with the invariant", "after it", "the earliest", "after its cause"],
 )
 def test_a_step_counts_up_to_the_moment_of_the_first_violation_shown(
-    times: tuple[int, ...], until: int | None, expected: int | None
+    times: tuple[int, ...], cause_at: int | None, expected: int | None
 ) -> None:
     steps = (found(f"step {at}", Severity.WRONG_STEP, at) for at in times)
-    step = told(Invalid((LOSS, replace(LOG_MATCHING, until=until), *steps))).step
+    diagnoses = {LOG_MATCHING: Diagnosis("n0 erred", at=cause_at)}
+    step = told(Invalid((LOSS, LOG_MATCHING, *steps), diagnoses=diagnoses)).step
     assert (step and step.at) == expected
 
 
@@ -213,10 +224,18 @@ def test_a_more_specific_rule_is_told_once() -> None:
     specific = Anomaly("G0", "a cycle", rule="locks must be held")
     assert rule_of(specific) == rule_of(replace(specific, kind="own")) == "locks must be held"
 
-    diagnosed = replace(specific, diagnosis="n0 let go")
-    assert rule_of(diagnosed) == general
-    assert diagnosis_of(diagnosed) == "n0 let go. But locks must be held"
-    assert rule_of(replace(diagnosed, kind="own")) == "locks must be held"
+    plain, cause = Anomaly("G0", "a cycle"), Diagnosis("n0 let go", rule="locks must be held")
+    assert rule_of(plain) == general
+    assert describe_cause(plain, cause) == "n0 let go. But locks must be held"
+    assert describe_cause(specific, cause) == "n0 let go"
+    assert rule_for(plain, Diagnosis(rule="locks must be held")) == "locks must be held"
+    assert rule_for(Anomaly("own", ""), cause) == "locks must be held"
+
+
+def test_the_text_of_a_diagnosis_is_neither_split_nor_changed() -> None:
+    text = "n0 dropped a file, e.g. of the log. it had 3. then 4. then 5"
+    verdict = Invalid((LOSS,), diagnoses={LOSS: Diagnosis(text, remarks=("it is gone",))})
+    assert told(verdict).summary_of_cause == f"{text}. It is gone"
 
 
 def test_a_folded_violation_of_linearizability_is_named_by_its_symptom() -> None:
@@ -242,8 +261,7 @@ def test_a_folded_violation_of_linearizability_is_named_by_its_symptom() -> None
 def test_a_broken_invariant_yields_to_a_diagnosis_that_names_another_rule(
     severity: Severity, rule: str, diagnosis: str
 ) -> None:
-    step = Anomaly(
-        "commit rule", "n1 erred", severity=severity, at=1, diagnosis="n0 lied", rule=rule
-    )
-    told_as = told(Invalid((LOSS, LOG_MATCHING, step))).diagnosis
-    assert told_as == diagnosis.format(general=rule_of(step))
+    step = Anomaly("commit rule", "n1 erred", severity=severity, at=1)
+    diagnoses = {step: Diagnosis("n0 lied", rule=rule)}
+    failure = told(Invalid((LOSS, LOG_MATCHING, step), diagnoses=diagnoses))
+    assert failure.summary_of_cause == diagnosis.format(general=rule_of(step))

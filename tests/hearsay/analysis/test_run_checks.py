@@ -15,9 +15,9 @@ from hearsay.checker.interface.base import Budget, Checker
 from hearsay.checker.linearizability.check import BRIEF_STATES_MAX
 from hearsay.checker.metrics.metrics import AVAILABILITY, MetricLimit
 from hearsay.checker.verdicts.causes import Cause
+from hearsay.checker.verdicts.proofs import Outage, Span
 from hearsay.checker.verdicts.verdict import (
     Anomaly,
-    AnomalySpan,
     Inconclusive,
     Invalid,
     Observations,
@@ -125,7 +125,7 @@ def test_the_calls_after_the_final_reads_can_add_a_violation(
 def test_only_a_stall_in_the_progress_of_a_run_is_dated(
     *, is_progress: bool, needs_run: bool, is_dated: bool
 ) -> None:
-    stall = Invalid((Anomaly("stall", "", at=4, span=AnomalySpan(1, 1, 4)),))
+    stall = Invalid((Anomaly("stall", "", at=4, proof=Outage(Span(1, 1, 4))),))
     checker = Scripted([stall], is_progress=is_progress, needs_run=needs_run)
     verdict = run_checks(Evidence(history=READS, checkers=[checker]), Budget())["scripted"]
     assert ("the system stalled until" in repr(verdict)) == is_dated

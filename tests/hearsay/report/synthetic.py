@@ -10,15 +10,9 @@ from hearsay.analysis.diagnosis.messages import NO_MESSAGES, Arrow, Messages
 from hearsay.base.units import MS, SECOND, Nanos
 from hearsay.checker.raft.timeline import Boot, ClusterTimeline, Leadership, Point, ProcessExit
 from hearsay.checker.verdicts.causes import Cause
+from hearsay.checker.verdicts.proofs import Dependency, Operations, Transactions
 from hearsay.checker.verdicts.severity import Severity
-from hearsay.checker.verdicts.verdict import (
-    Anomaly,
-    Dependency,
-    Inconclusive,
-    Invalid,
-    Verdict,
-    combine,
-)
+from hearsay.checker.verdicts.verdict import Anomaly, Inconclusive, Invalid, Verdict, combine
 from hearsay.histories.calls.call import (
     Append,
     Call,
@@ -279,7 +273,6 @@ def stale_read(history: History) -> tuple[History, Anomaly]:
     anomaly = Anomaly(
         kind="nonlinearizable",
         source="Herlihy & Wing 1990",
-        evidence=tuple(sorted(shown)),
         explanation=(
             f"Process {read.process} read {old.call.value} from {key}, but that value had been "
             f"overwritten by {new.call.value} before the read was invoked (a stale read)."
@@ -289,8 +282,9 @@ def stale_read(history: History) -> tuple[History, Anomaly]:
             f"operation {read.index} answered {old.call.value}: register held {new.call.value}",
             f"in the possible state {new.call.value}: the read answered {old.call.value}",
         ),
-        culprit=read.index,
-        order=tuple(op.index for op in before),
+        proof=Operations(
+            tuple(sorted(shown)), culprit=read.index, order=tuple(op.index for op in before)
+        ),
     )
     return History.of(ops, history.faults), anomaly
 
@@ -401,9 +395,8 @@ def skewed_report() -> ReportData:
     anomaly = Anomaly(
         kind="G2-item",
         source="Adya 1999",
-        evidence=(0, 1),
         explanation="a cycle of missed writes: T1 < T2 < T1",
         details=tuple(edge.why for edge in edges),
-        cycle=tuple(edges),
+        proof=Transactions((0, 1), tuple(edges)),
     )
     return report_of(History.of(ops), {"transactions": Invalid((anomaly,))})

@@ -9,6 +9,7 @@ import pytest
 from hearsay.checker.raft.invariants import check_invariants
 from hearsay.checker.raft.partial_traces.partial_traces import record_partial_traces
 from hearsay.checker.verdicts.log_diff import ExcerptEntry, LogDiff, LogExcerpt
+from hearsay.checker.verdicts.proofs import TwoLogs
 from hearsay.checker.verdicts.verdict import Anomaly, Invalid, Verdict
 from hearsay.histories.cluster.partial_trace import PartialEvent
 from hearsay.histories.history import History
@@ -103,7 +104,7 @@ def test_different_entries_with_equal_commands_are_told_apart_by_their_digests()
     one, other = (
         LogExcerpt("n", (ExcerptEntry(1, 1, digest, "put k1=22"),)) for digest in ("a7", "b8")
     )
-    assert _marked(Anomaly("", "", logs=LogDiff(one, other, 1))) == (
+    assert _marked(Anomaly("", "", proof=TwoLogs(logs=LogDiff(one, other, 1)))) == (
         *("1", "term 1  put k1=22 (a7)", "term 1  put k1=22 (b8)"),
     )
 
@@ -113,6 +114,6 @@ def test_digests_that_begin_alike_still_look_different() -> None:
         LogExcerpt("n", (ExcerptEntry(1, 1, f"set the counter of the first shard to {n}"),))
         for n in (4, 5)
     )
-    assert _marked(Anomaly("", "", logs=LogDiff(one, other, 1))) == (
+    assert _marked(Anomaly("", "", proof=TwoLogs(logs=LogDiff(one, other, 1)))) == (
         *("1", "term 1  …irst shard to 4", "term 1  …irst shard to 5"),
     )

@@ -9,6 +9,7 @@ import pytest
 
 from hearsay.base.units import Nanos
 from hearsay.checker.verdicts.causes import Cause
+from hearsay.checker.verdicts.diagnosis import Diagnosis
 from hearsay.checker.verdicts.verdict import Anomaly, Inconclusive, Invalid, InvariantScope, Verdict
 from hearsay.histories.cluster.event import Event, FaultBegan, FaultEnded, JournalHeader, Note
 from hearsay.histories.text.notation_parser import parse_history
@@ -34,14 +35,15 @@ def screen(verdicts: Mapping[str, Verdict]) -> list[str]:
 
 def test_a_screen_has_the_first_violation_and_says_how_to_see_the_others() -> None:
     late = replace(anomaly("lost", 1), at=9)
-    early = replace(anomaly("found", 3), at=2, headline="3 was found", diagnosis="n0 had it")
+    early = replace(anomaly("found", 3), at=2, headline="3 was found")
+    diagnosed = Invalid((early,), diagnoses={early: Diagnosis("n0 had it")})
     proof = [
         "  These operations alone prove it:",
         "    op 3: process 0: write x 3: ok  [events 6, 7]",
         "  Diagnosis: n0 had it.",
     ]
-    assert screen({"b": Invalid((early,))}) == proof
-    assert screen({"a": Invalid((late,)), "b": Invalid((early,))}) == [
+    assert screen({"b": diagnosed}) == proof
+    assert screen({"a": Invalid((late,)), "b": diagnosed}) == [
         *proof,
         f"  Also: {late.explanation.capitalize()}.",
         "more    hearsay check it --verbose",
@@ -53,12 +55,11 @@ def test_a_screen_has_few_lines_and_cuts_no_message() -> None:
     large = replace(
         anomaly("unknown", *range(40), details=("d" * 999,) * 99),
         why=long,
-        diagnosis=long,
         hint=long,
         rule=long,
     )
-    for variant in (large, replace(large, evidence=())):
-        lines = screen({"b": Invalid((variant,))})
+    for variant in (large, replace(large, evidence=(), proof=None)):
+        lines = screen({"b": Invalid((variant,), diagnoses={variant: Diagnosis(long)})})
         assert len(lines) <= 16
         assert sum(line.lower().endswith(f"{long}.") for line in lines) == 4
         assert lines[-1] == "more    hearsay check it --verbose"

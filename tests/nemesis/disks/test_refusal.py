@@ -53,7 +53,7 @@ def test_a_refusal_explains_the_verdicts_that_follow(verdict: Verdict, expected:
     notes = Note(time=Nanos(5), text="n0 refused", topic="refusal"), Note(time=Nanos(6), text="x")
     explained = with_refusals({"it": verdict}, notes)["it"]
     causes = (
-        [anomaly.diagnosis for anomaly in explained.anomalies]
+        [explained.diagnosis_of(anomaly).description for anomaly in explained.anomalies]
         if isinstance(explained, Invalid)
         else []
     )

@@ -10,7 +10,7 @@ from typing import Any, Final, NamedTuple
 from msgspec.structs import replace
 
 from hearsay.base.names import NodeId
-from hearsay.histories.cluster.trace import NodeEvent
+from hearsay.histories.cluster.trace import NodeEvent, describe_caller
 from hearsay.system_under_test.gossip_raft.core.describe import body
 from hearsay.system_under_test.gossip_raft.core.log.image import Image
 from hearsay.system_under_test.gossip_raft.core.messages import GossipRecord, Message
@@ -134,7 +134,7 @@ class Auditor:
                 rule=broken.audit.rule,
                 culprit=culprit,
                 at_ns=self.scheduler.now,
-                explanation=f"{culprit} {broken.problem}",
+                explanation=f"{describe_caller(culprit)} {broken.problem}",
                 location=_location(broken),
                 message=next((_describe(arg) for arg in args if isinstance(arg, Message)), ""),
                 events=tuple(replace(event, at=self.scheduler.now) for event in events),
@@ -196,4 +196,7 @@ def _describe(message: Message) -> str:
 
 def _fail_codec(message: Message, problem: str) -> None:
     kind = type(message.body).__name__
-    raise Broken(Audit.CODEC, f"sent {kind} to {message.target}, but after the codec, {problem}")
+    raise Broken(
+        Audit.CODEC,
+        f"sent {kind} to {describe_caller(message.target)}, but after the codec, {problem}",
+    )

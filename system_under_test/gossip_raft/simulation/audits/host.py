@@ -6,6 +6,7 @@ from collections import Counter, deque
 from collections.abc import Sequence
 from typing import Final
 
+from hearsay.histories.cluster.trace import describe_caller
 from hearsay.system_under_test.gossip_raft.core.config import NodeConfig
 from hearsay.system_under_test.gossip_raft.core.log.log import bytes_of_commands
 from hearsay.system_under_test.gossip_raft.core.messages import (
@@ -85,7 +86,8 @@ class HostAudit:
         is_request = type(message.body) not in REPLIES
         if self._refused and is_request and (message.source, message.request) in self._refused:
             raise Broken(
-                Audit.ANSWERS, f"handled a request of {message.source} that it had refused"
+                Audit.ANSWERS,
+                f"handled a request of {describe_caller(message.source)} that it had refused",
             )
 
     def on_ready(self, ready: Ready) -> None:
@@ -139,7 +141,8 @@ class HostAudit:
             raise Broken(Audit.CALLS, f"sent {_name(message)} out of turn")
         if not is_full:
             raise Broken(
-                Audit.REFUSALS, f"refused a request of {message.target} with room to queue it"
+                Audit.REFUSALS,
+                f"refused a request of {describe_caller(message.target)} with room to queue it",
             )
         self._refused.add((message.target, message.request))
         return False
@@ -198,4 +201,4 @@ class HostAudit:
 
 
 def _name(message: Message) -> str:
-    return f"{type(message.body).__name__} to {message.target}"
+    return f"{type(message.body).__name__} to {describe_caller(message.target)}"

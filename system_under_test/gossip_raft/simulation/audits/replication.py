@@ -5,6 +5,7 @@ from __future__ import annotations
 from typing import Final
 
 from hearsay.base.names import NodeId
+from hearsay.histories.cluster.trace import describe_caller
 from hearsay.system_under_test.gossip_raft.core.config import ReplicationShape
 from hearsay.system_under_test.gossip_raft.core.messages import (
     Body,
@@ -338,7 +339,8 @@ class ReplicationAudit(NodeAudit):
             if answer is None or answer.sequence != sequence:
                 raise Broken(
                     Audit.SESSIONS_ARE_KEPT,
-                    f"has forgotten request {sequence} of {client} at index {index}, and"
+                    f"has forgotten request {sequence} of {describe_caller(client)} at index"
+                    f" {index}, and"
                     " would execute a retry of it again",
                 )
 

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable
 from dataclasses import dataclass
 
+from hearsay.histories.cluster.trace import describe_caller
 from hearsay.system_under_test.gossip_raft.core.log.log import bytes_of_commands, count_operations
 from hearsay.system_under_test.gossip_raft.core.messages import (
     AckEntries,
@@ -206,7 +207,8 @@ class RequestAudit(NodeAudit):
 
     def _check_values(self, waiting: _Request, read: ReadKeys, values: Values) -> None:
         state = self.state
-        answered = f"answered a {read.consistency.value} read from {waiting.message.source}"
+        caller = describe_caller(waiting.message.source)
+        answered = f"answered a {read.consistency.value} read from {caller}"
         own = Values(state.applied_index, read.consistency, self.view.node.machine.read(read.keys))
         if values != own:
             problem = difference(own, values, "answer")
@@ -282,4 +284,5 @@ class RequestAudit(NodeAudit):
 
 
 def _name(waiting: _Request) -> str:
-    return f"the {type(waiting.message.body).__name__} request of {waiting.message.source}"
+    caller = describe_caller(waiting.message.source)
+    return f"the {type(waiting.message.body).__name__} request of {caller}"

@@ -88,4 +88,4 @@ def test_a_leader_is_not_blamed_for_lacking_what_another_commits_without_a_major
     blamed = [(anomaly.kind, anomaly.nodes, anomaly.at) for anomaly in verdict.anomalies]
     first = n0.events[-2].at
     assert blamed == [("leader completeness", ("n0",), first), ("commit rule", ("n0",), first)]
-    assert "committed entry 4 when only 1 of 3" in failure_of(verdict).diagnosis
+    assert "committed entry 4 when only 1 of 3" in failure_of(verdict).summary_of_cause

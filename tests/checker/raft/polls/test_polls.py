@@ -18,7 +18,7 @@ from hearsay.checker.raft.invariants import check_invariants
 from hearsay.checker.raft.ledger import Ledger
 from hearsay.checker.raft.polls.polls import SuspectedViolations, record_polls
 from hearsay.checker.raft.violations import Invariant
-from hearsay.checker.verdicts.anomalies import rule_broken_by
+from hearsay.checker.verdicts.kinds import kind_named
 from hearsay.checker.verdicts.verdict import Anomaly, Invalid, Observations, Valid, Verdict
 from hearsay.histories.cluster.event import Event, FaultBegan, FaultEnded
 from hearsay.histories.cluster.poll import (
@@ -613,7 +613,7 @@ def test_an_anomaly_has_both_logs(name: str, differs_at: int, left: str, right: 
 
 
 def test_the_rule_on_terms_does_not_forbid_what_a_wiped_disk_explains() -> None:
-    assert "disk" not in rule_broken_by(Invariant.TERMS.kind)
+    assert "disk" not in kind_named(Invariant.TERMS.kind).rule
 
 
 def test_an_anomaly_names_its_polls() -> None:

@@ -21,7 +21,7 @@ def test_a_fault_that_only_touches_a_period_is_in_it() -> None:
 
 def test_of_many_faults_the_nearest_on_both_sides_are_listed() -> None:
     faults = [at(second, "kill") for second in range(10, 34, 2)]
-    assert list_candidates(faults, (), 21 * SECOND + SECOND // 2, format_seconds) == (
+    assert list_candidates(faults, (), 21 * SECOND + SECOND // 2, format_seconds).candidates == (
         *(f"kill of n0, {second}.000 s to {second + 1}.000 s" for second in range(14, 30, 2)),
         "and 4 more faults; the report shows all faults",
     )

@@ -9,7 +9,6 @@ import pytest
 
 from hearsay.analysis.checks import run_checker
 from hearsay.analysis.diagnosis.diagnosis import (
-    Diagnosis,
     add_diagnoses,
     diagnose_by_faults,
     diagnose_by_messages,
@@ -21,19 +20,17 @@ from hearsay.checker.linearizability.check import LinearizabilityChecker, check
 from hearsay.checker.losses.missed_writes import LostAddition, lost_addition
 from hearsay.checker.models.register import CasRegister
 from hearsay.checker.transactions.checker import TransactionChecker
+from hearsay.checker.verdicts.diagnosis import Diagnosis
+from hearsay.checker.verdicts.failure import blamed_nodes
+from hearsay.checker.verdicts.proofs import Dependency, Outage, Span, Transactions
 from hearsay.checker.verdicts.severity import Severity
-from hearsay.checker.verdicts.verdict import (
-    Anomaly,
-    AnomalySpan,
-    Dependency,
-    Invalid,
-    Verdict,
-    with_loss,
-)
+from hearsay.checker.verdicts.verdict import Anomaly, Invalid, Verdict, with_loss
 from hearsay.histories.history import FaultWindow, History
 from hearsay.histories.journal.messages import RecordedMessage
 from hearsay.histories.text.notation_parser import parse_history
+from hearsay.report.data import span_of_cause
 from tests.checker.scenes import at, calls
+from tests.diagnoses import first_diagnosis, text_of
 
 STALE = parse_history(
     "0 at n0: write x 1 [1.0 s, 1.1 s]\n0 at n0: write x 2 [2.0 s, 2.1 s]\n"
@@ -48,10 +45,8 @@ def kill(began_ms: int) -> FaultWindow:
     )
 
 
-def diagnosed(verdict: Verdict, history: History) -> Anomaly:
-    verdict = add_diagnoses(verdict, partial(diagnose_by_faults, history))
-    assert isinstance(verdict, Invalid)
-    return verdict.anomalies[0]
+def diagnosed(verdict: Verdict, history: History) -> Diagnosis:
+    return first_diagnosis(add_diagnoses(verdict, partial(diagnose_by_faults, history)))
 
 
 @pytest.mark.parametrize(
@@ -78,7 +73,7 @@ def test_a_fault_is_blamed_or_cleared_only_if_the_times_allow_it(
     began_ms: int, message: str
 ) -> None:
     history = replace(STALE, faults=(kill(began_ms),))
-    assert diagnosed(check(history, CasRegister()), history).diagnosis == message
+    assert text_of(diagnosed(check(history, CasRegister()), history)) == message
 
 
 @pytest.mark.parametrize(("final", "is_hole"), [("[2]", True), ("[]", False)])
@@ -88,7 +83,7 @@ def test_a_newer_write_that_survived_tells_a_hole_from_a_lost_tail(
     adds = "0 at n0: add s 1 [1 s, 1.1 s]\n0 at n0: add s 2 [1.5 s, 1.6 s]"
     history = parse_history(f"{adds}\n0 at n0: read s -> {final} [5 s, 6 s]")
     lost = Invalid((Anomaly("lost-element", "", evidence=(0, 2)),))
-    diagnosis = diagnosed(lost, replace(history, faults=(kill(2_000),))).diagnosis
+    diagnosis = text_of(diagnosed(lost, replace(history, faults=(kill(2_000),))))
     assert ("Op 1 (add s 2) came later, but survived" in diagnosis) == is_hole
 
 
@@ -100,7 +95,7 @@ def test_overlapping_calls_suggest_a_race_unless_a_fault_was_active_or_recent(
         "0 at n0: increment x 1 -> 1 [5 s, 7 s]\n1 at n0: increment x 1 -> 1 [6 s, 8 s]"
     )
     found = Invalid((Anomaly("lost-update", "", evidence=(0, 1)),))
-    diagnosis = diagnosed(found, replace(history, faults=(kill(began_ms),))).diagnosis
+    diagnosis = text_of(diagnosed(found, replace(history, faults=(kill(began_ms),))))
     assert ("suggests a race" in diagnosis) == is_race
 
 
@@ -171,7 +166,7 @@ def test_a_lost_element_is_followed_through_the_messages(
     lost = lost_addition(history, Anomaly("lost-element", "", evidence=(0, 1)))
     assert lost is not None
     found = diagnose_by_messages(history, lost, messages, Diagnosis(candidates=("kill of n1",)))
-    assert found.description == message
+    assert text_of(found) == message
     assert bool(found.candidates) == (not message or message.startswith("no message"))
 
 
@@ -179,7 +174,9 @@ def test_the_earliest_of_many_violations_is_shown() -> None:
     writes = [f"0: write k{n} 1 [{n} s, {n}.5 s]" for n in range(1, 31)]
     reads = [f"0: read k{30 - n} -> nil [{40 + n} s, {40 + n}.5 s]" for n in range(30)]
     history = parse_history("\n".join(writes + reads))
-    assert diagnosed(check(history, CasRegister()), history).evidence == (29, 30)
+    verdict = check(history, CasRegister())
+    assert isinstance(verdict, Invalid)
+    assert verdict.anomalies[0].evidence == (29, 30)
 
 
 def test_a_dependency_is_not_called_an_order_in_time() -> None:
@@ -189,7 +186,8 @@ def test_a_dependency_is_not_called_an_order_in_time() -> None:
         "2: txn { read x; read y } -> [1] | [1, 2] [5 s, 6 s]"
     )
     verdict = TransactionChecker(models=("serializable",)).check(history, Budget())
-    message = diagnosed(verdict, history).explanation
+    assert isinstance(verdict, Invalid)
+    message = verdict.anomalies[0].explanation
     assert message.endswith("although the reader's own write to y follows the writer's")
 
 
@@ -205,7 +203,7 @@ def test_a_loss_is_doubted_if_answers_have_the_values_of_other_keys(
     verdict = run_checker(LinearizabilityChecker(CasRegister()), history, Budget())
     verdict = add_diagnoses(verdict, partial(diagnose_by_faults, history))
     assert isinstance(verdict, Invalid)
-    assert ("may be garbled" in verdict.anomalies[0].hint) == is_doubted
+    assert ("may be garbled" in first_diagnosis(verdict).hint) == is_doubted
     assert bool(verdict.loss) != is_doubted
 
 
@@ -214,7 +212,7 @@ def test_data_from_before_the_run_is_not_counted_as_lost_writes() -> None:
     counted = with_loss(check(history, CasRegister()), 1, 1, "writes")
     verdict = add_diagnoses(counted, partial(diagnose_by_faults, history))
     assert isinstance(verdict, Invalid)
-    assert (verdict.loss, verdict.anomalies[0].diagnosis) == ("", "")
+    assert (verdict.loss, text_of(first_diagnosis(verdict))) == ("", "")
 
 
 def sent(
@@ -260,7 +258,8 @@ def test_messages_between_the_addition_and_the_read_tell_who_lost_an_element(
 ) -> None:
     history = calls("n1: add s 37 @1, read s -> [] @9", at(3, "kill"), at(8, "pause"))
     lost = LostAddition(37, *history.ops)
-    assert diagnose_by_messages(history, lost, messages, BY_FAULTS) == expected
+    found = diagnose_by_messages(history, lost, messages, BY_FAULTS)
+    assert found._replace(description=text_of(found), remarks=()) == expected
 
 
 @pytest.mark.parametrize(
@@ -278,36 +277,34 @@ def test_the_node_of_the_last_answer_is_blamed_unless_that_is_one_of_a_cycle(
 ) -> None:
     cycle = (Dependency(earlier=0, later=1, kind="ww", key="x", why=""),) * steps
     history = calls("write x 2 @1, n1: read x -> 1 @5", *faults)
-    anomaly = Anomaly("wrong", "", evidence=(0, 1), cycle=cycle)
+    anomaly = Anomaly("wrong", "", proof=Transactions((0, 1), cycle))
     found = diagnose_by_faults(history, anomaly, lambda op: f"{op.node} was behind")
-    assert (found.nodes, found.description.lower().endswith("n1 was behind")) == (nodes, has_state)
+    assert (found.nodes, text_of(found).lower().endswith("n1 was behind")) == (nodes, has_state)
 
 
 OWN = Anomaly("wrong", "", evidence=(0,), at=9, nodes=("n0",), rule="own", hint="own")
-STALL = Anomaly("stall", "", at=9, nodes=("n0",), span=AnomalySpan(5, 5, 9))
+STALL = Anomaly("stall", "", at=9, nodes=("n0",), proof=Outage(Span(5, 5, 9)))
 
 
-@pytest.mark.parametrize(
-    ("anomaly", "diagnosis", "expected"),
-    [
-        (OWN, Diagnosis(), OWN),
-        (
-            OWN,
-            Diagnosis(nodes=("n1",), rule="new", hint="new"),
-            replace(OWN, rule="new", hint="new"),
-        ),
-        (STALL, Diagnosis(nodes=("n1",)), replace(STALL, nodes=("n1",))),
-        (STALL, Diagnosis(at=6), replace(STALL, at=6, until=9)),
-        (STALL, Diagnosis(at=5), replace(STALL, at=5, until=9, span=None)),
-    ],
-    ids=["nothing", "cites operations", "cites none", "cause in the span", "cause before it"],
-)
-def test_a_diagnosis_replaces_only_what_it_knows_better(
-    anomaly: Anomaly, diagnosis: Diagnosis, expected: Anomaly
+@pytest.mark.parametrize("anomaly", [OWN, STALL])
+def test_a_diagnosis_stands_beside_its_anomaly_and_changes_nothing(anomaly: Anomaly) -> None:
+    cause = Diagnosis("n1 erred", ("n1",), at=5, rule="new", hint="new")
+    verdict = add_diagnoses(Invalid((anomaly,)), lambda _: cause)
+    assert verdict == Invalid((anomaly,), diagnoses={anomaly: cause})
+
+
+@pytest.mark.parametrize(("anomaly", "nodes"), [(OWN, ("n0",)), (STALL, ("n1",))])
+def test_a_diagnosis_overrules_the_nodes_only_if_no_operation_shows_them(
+    anomaly: Anomaly, nodes: tuple[str, ...]
 ) -> None:
-    assert add_diagnoses(Invalid((anomaly,)), lambda _: diagnosis, [anomaly]) == Invalid(
-        (expected,)
-    )
+    assert blamed_nodes(anomaly, Diagnosis(nodes=("n1",))) == nodes
+    assert blamed_nodes(anomaly, Diagnosis()) == ("n0",)
+
+
+@pytest.mark.parametrize(("cause_at", "span"), [(6, Span(5, 5, 9)), (4, Span(4, 4, 9))])
+def test_a_stall_is_shown_at_its_cause_unless_it_began_earlier(cause_at: int, span: Span) -> None:
+    verdict = Invalid((STALL,), diagnoses={STALL: Diagnosis("n0 erred", at=cause_at)})
+    assert span_of_cause(STALL, verdict, History(())) == span
 
 
 GARBAGE = Anomaly("garbage-read", "", evidence=(0,))
@@ -325,7 +322,9 @@ def test_garbage_voids_the_count_of_losses_only_if_it_may_explain_them(
     other: Anomaly, loss: str
 ) -> None:
     verdict = Invalid((GARBAGE, other), loss="3 lost")
-    assert add_diagnoses(verdict, lambda _: Diagnosis()) == replace(verdict, loss=loss)
+    diagnosed = add_diagnoses(verdict, lambda _: Diagnosis())
+    assert isinstance(diagnosed, Invalid)
+    assert (diagnosed.anomalies, diagnosed.loss) == (verdict.anomalies, loss)
 
 
 @pytest.mark.parametrize(
@@ -333,8 +332,7 @@ def test_garbage_voids_the_count_of_losses_only_if_it_may_explain_them(
     [
         (GARBAGE, 1.601, True),
         (GARBAGE, 1.6, False),
-        (replace(GARBAGE, at=SECOND, until=5 * SECOND), 3, False),
-        (replace(GARBAGE, span=AnomalySpan(5 * SECOND, 0, 0)), 3, False),
+        (replace(GARBAGE, at=5 * SECOND), 3, False),
         (replace(GARBAGE, kind="wrong"), 3, False),
     ],
 )

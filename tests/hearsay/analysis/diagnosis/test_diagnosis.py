@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pytest
 
-from hearsay.analysis.diagnosis.diagnosis import Diagnosis, add_diagnoses, diagnose_by_faults
+from hearsay.analysis.diagnosis.diagnosis import add_diagnoses, diagnose_by_faults
 from hearsay.base.units import Nanos
 from hearsay.built_in_cluster.adapter.client_log import Attempt
 from hearsay.built_in_cluster.diagnosis.blame import RULE_REPORT_MISMATCH
@@ -20,16 +20,19 @@ from hearsay.checker.linearizability.check import check
 from hearsay.checker.models.register import CasRegister
 from hearsay.checker.models.sequences import AppendList
 from hearsay.checker.verdicts.anomalies import headline_of
-from hearsay.checker.verdicts.failure import failure_of, rule_of
-from hearsay.checker.verdicts.verdict import Anomaly, AnomalySpan, Dependency, Invalid
+from hearsay.checker.verdicts.diagnosis import Diagnosis
+from hearsay.checker.verdicts.failure import blamed_nodes, failure_of
+from hearsay.checker.verdicts.proofs import Dependency, Span, Transactions
+from hearsay.checker.verdicts.verdict import Anomaly, Invalid
 from hearsay.histories.cluster.trace import Answered, Appended, Applied, NodeEvent, RoleChanged
 from hearsay.histories.history import FaultWindow, History
 from hearsay.histories.op import replace_fields
 from hearsay.histories.text.notation_parser import parse_history
-from hearsay.report.data import span_of
+from hearsay.report.data import span_of_cause
 from hearsay.store.store import RunStore
 from hearsay.worlds.make_run import make_run
 from hearsay.worlds.run_result import analyze_run
+from tests.diagnoses import first_diagnosis, text_of
 from tests.fake_system import cuts_in
 from tests.golden_files import GoldenFiles
 from tests.hearsay.stored import store_run, without_audits
@@ -57,10 +60,8 @@ LEADER: list[NodeEvent] = [
 
 
 def diagnosis(follower: list[NodeEvent]) -> str:
-    return (
-        TraceDiagnoser(HISTORY, {"n0": LEADER, "n1": follower}, WRITES, READ)
-        .diagnose(STALE)
-        .description
+    return text_of(
+        TraceDiagnoser(HISTORY, {"n0": LEADER, "n1": follower}, WRITES, READ).diagnose(STALE)
     )
 
 
@@ -77,9 +78,8 @@ def test_a_deposed_leader_is_called_so() -> None:
     assert "as the leader of term 1. When the request was sent, n1 had not yet applied" in message
     elected = RoleChanged(at=33, role="leader", term=2)
     traces: dict[str, list[NodeEvent]] = {"n0": [*LEADER, elected], "n1": [led]}
-    assert (
-        "as the deposed leader of term 1"
-        in TraceDiagnoser(HISTORY, traces, WRITES, READ).diagnose(STALE).description
+    assert "as the deposed leader of term 1" in text_of(
+        TraceDiagnoser(HISTORY, traces, WRITES, READ).diagnose(STALE)
     )
 
 
@@ -97,21 +97,19 @@ def test_a_node_that_knew_the_write_is_named_but_not_blamed() -> None:
 
 def test_in_a_cycle_no_single_answer_is_wrong() -> None:
     step = Dependency(earlier=1, later=2, kind="rw", key="x", why="e")
-    around = replace(STALE, cycle=(step,))
+    around = replace(STALE, proof=Transactions(STALE.evidence, (step,)))
     traces: dict[str, list[NodeEvent]] = {"n0": LEADER, "n1": [applied(15, 1), applied(35, 2)]}
     assert TraceDiagnoser(HISTORY, traces, WRITES, READ).diagnose(around) == Diagnosis()
 
 
 def test_a_node_without_a_trace_is_not_blamed() -> None:
     message = "n1 answered process 1's read of 1"
-    assert (
-        TraceDiagnoser(HISTORY, {"n0": LEADER}, WRITES, READ).diagnose(STALE).description == message
-    )
+    assert text_of(TraceDiagnoser(HISTORY, {"n0": LEADER}, WRITES, READ).diagnose(STALE)) == message
 
 
 def test_without_a_client_log_nobody_is_blamed() -> None:
     traces: dict[str, list[NodeEvent]] = {"n0": LEADER, "n1": [applied(15, 1)]}
-    assert TraceDiagnoser(HISTORY, traces, WRITES, {}).diagnose(STALE).description == ""
+    assert text_of(TraceDiagnoser(HISTORY, traces, WRITES, {}).diagnose(STALE)) == ""
 
 
 def test_a_lost_write_is_named_with_the_entry_that_took_its_place() -> None:
@@ -138,9 +136,10 @@ def test_node_that_called_an_effective_write_failed_is_blamed_for_that_answer() 
     )
     assert isinstance(verdict, Invalid)
     (anomaly,) = verdict.anomalies
+    cause = verdict.diagnosis_of(anomaly)
     assert anomaly.evidence == (0, 1)
-    assert 'although n1 had answered "refused: stops"' in anomaly.diagnosis
-    assert (anomaly.nodes, anomaly.at) == (("n1",), refused.returned)
+    assert 'although n1 had answered "refused: stops"' in text_of(cause)
+    assert (cause.nodes, cause.at) == (("n1",), refused.returned)
 
 
 def attempt(node: str, departed: int, answer: str = "") -> Attempt:
@@ -191,7 +190,7 @@ def test_a_failed_write_that_took_effect_names_the_attempt_that_was_executed(
         "n2": [],
     }
     found = TraceDiagnoser(history, traces, {("p0", 1): 0}, {0: sent}).diagnose(STALE)
-    assert found.description == f"process 0's write of 1 took effect, although {ending}"
+    assert text_of(found) == f"process 0's write of 1 took effect, although {ending}"
     assert (found.nodes, found.rule) == (blamed, "" if blamed else RULE_DEFINITE_FAILURE)
 
 
@@ -204,7 +203,7 @@ def test_an_append_that_took_effect_twice_names_the_requests_for_it() -> None:
         for node, at, answer in [("n0", 1, "unavailable"), ("n1", 5, "answered")]
     )
     found = TraceDiagnoser(history, {"n0": LEADER}, {}, {0: [lost, answered], **READ})
-    assert found.diagnose(verdict.anomalies[0]).description == (
+    assert text_of(found.diagnose(verdict.anomalies[0])) == (
         "process 0's append of 1 took effect more than once: its client sent it twice, first to"
         " n0 and last to n1"
     )
@@ -217,18 +216,16 @@ def test_an_append_that_took_effect_twice_names_the_requests_for_it() -> None:
     assert (nodes, at) == (("n0",), 28)
 
 
-def test_only_the_first_anomaly_moves_to_where_it_was_caused() -> None:
+def test_an_anomaly_keeps_its_time_and_is_shown_from_its_cause() -> None:
     stuck = Anomaly(
         kind="never settles", source="s", evidence=(), explanation="e", at=90, nodes=("n0",)
     )
     found = TraceDiagnoser(HISTORY, {"n0": [RoleChanged(at=5, role="follower", term=1)]}, {}, {})
-    for first, at in [(stuck, 0), (STALE, 90)]:
-        verdict = add_diagnoses(Invalid((stuck,)), found.diagnose, (first,))
-        assert isinstance(verdict, Invalid)
-        (anomaly,) = verdict.anomalies
-        assert "No node started an election" in anomaly.diagnosis
-        assert (anomaly.at, bool(anomaly.rule)) == (at, first is stuck)
-        assert span_of(anomaly, HISTORY) == AnomalySpan(at_ns=at, began_ns=at, ended_ns=90)
+    verdict = add_diagnoses(Invalid((stuck,)), found.diagnose)
+    assert isinstance(verdict, Invalid)
+    assert verdict.anomalies == (stuck,)
+    assert "No node started an election" in text_of(first_diagnosis(verdict))
+    assert span_of_cause(stuck, verdict, HISTORY) == Span(at_ns=0, began_ns=0, ended_ns=90)
 
 
 @pytest.mark.parametrize(
@@ -267,16 +264,16 @@ def test_without_traces_the_fault_between_the_answers_is_named(
     )
     found = diagnose_by_faults(History.of(ops, [fault]), STALE)
     if why:
-        assert found.description == (
+        assert text_of(found) == (
             f"n0 acknowledged x = 2 {why} ({kind}, event {began} to event {ended})."
             " Afterwards, n1 returned the older value x = 1"
         )
     else:
-        assert kind not in found.description
+        assert kind not in text_of(found)
     assert len(found.candidates) == (not why and began <= HISTORY.ops[-1].completed)
 
     ineffective = diagnose_by_faults(History.of(ops, [replace(fault, effect=False)]), STALE)
-    assert kind not in ineffective.description
+    assert kind not in text_of(ineffective)
     assert not ineffective.candidates
 
 
@@ -307,7 +304,7 @@ def test_writes_on_both_sides_of_a_partition_are_counted(
         evidence="",
     )
     history = replace(history, faults=(fault,))
-    message = diagnose_by_faults(history, replace(STALE, evidence=(0, 1, 3))).description
+    message = text_of(diagnose_by_faults(history, replace(STALE, evidence=(0, 1, 3))))
     assert "while it was cut off from n1" in message
     assert message.endswith("n0 accepted 1 write, and n1 accepted 1") == is_split
 
@@ -323,15 +320,24 @@ def test_each_bug_of_the_zoo_keeps_its_headline_and_diagnosis(
         verdict = analyze_run(RunStore(tmp_path), store_run(tmp_path, simulated), Budget()).overall
         assert isinstance(verdict, Invalid), path.stem
         failure = failure_of(verdict)
-        first, rule = failure.headline, rule_of(failure.rule_breaker)
-        nodes = next((anomaly.nodes for anomaly in failure.leading if anomaly.nodes), ())
+        first, rule = failure.headline, failure.rule
+        nodes = next(
+            filter(
+                None,
+                (
+                    blamed_nodes(anomaly, verdict.diagnosis_of(anomaly))
+                    for anomaly in failure.leading
+                ),
+            ),
+            (),
+        )
         assert nodes or first.cycle, path.stem  # No single answer of a cycle is wrong.
         assert first.at is not None, path.stem
         assert rule or first.kind == "unexpected death", path.stem
         lines += [f"{path.stem}, on {', '.join(nodes) or 'no node'} at {first.at / 1e9:.3f} s\n"]
         lines += [f"  {headline_of(first)} ({first.kind})\n"]
         lines += [f"  Rule: {rule}\n"] if rule else []
-        lines += [f"  Diagnosis: {failure.diagnosis}\n"] if failure.diagnosis else []
+        lines += [f"  Diagnosis: {cause}\n"] if (cause := failure.summary_of_cause) else []
     golden.check(Path(__file__).with_name("diagnoses.txt"), "".join(lines))
 
 
@@ -355,7 +361,7 @@ def test_planted_bugs_are_diagnosed(
     store = RunStore(tmp_path)
     done = make_run(store, task.world(), task.plan())
     assert isinstance(done.overall, Invalid)
-    assert any(message in anomaly.diagnosis for anomaly in done.overall.anomalies)
+    assert any(message in text_of(cause) for cause in done.overall.diagnoses.values())
 
 
 @pytest.mark.deep

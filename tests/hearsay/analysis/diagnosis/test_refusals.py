@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-from dataclasses import replace
-
 import pytest
 
 from hearsay.analysis.diagnosis.refusals import with_refusals
@@ -19,9 +17,9 @@ REFUSALS = [Note(time=Nanos(time), text=f"n{time} refused", topic="refusal") for
 )
 def test_an_anomaly_names_the_latest_refusal_before_it(at: int | None, diagnosis: str) -> None:
     stall = Anomaly("stall", "", at=at)
-    assert with_refusals({"check": Invalid((stall,))}, REFUSALS) == {
-        "check": Invalid((replace(stall, diagnosis=diagnosis),))
-    }
+    verdict = with_refusals({"check": Invalid((stall,))}, REFUSALS)["check"]
+    assert isinstance(verdict, Invalid)
+    assert (verdict.anomalies, verdict.diagnosis_of(stall).description) == ((stall,), diagnosis)
 
 
 def test_an_inconclusive_verdict_names_the_last_refusal_and_a_valid_one_none() -> None:

@@ -7,13 +7,15 @@ from dataclasses import replace
 
 import pytest
 
-from hearsay.analysis.diagnosis.diagnosis import Diagnosis, diagnose_by_faults
+from hearsay.analysis.diagnosis.diagnosis import diagnose_by_faults
 from hearsay.analysis.diagnosis.node_states import NodeStates
 from hearsay.base.units import MS, SECOND, Nanos
 from hearsay.checker.by_workload.bank import BankChecker
 from hearsay.checker.interface.base import Budget
 from hearsay.checker.raft.timeline import cluster_timeline
-from hearsay.checker.verdicts.verdict import Anomaly, AnomalySpan, Dependency, Invalid
+from hearsay.checker.verdicts.diagnosis import Diagnosis
+from hearsay.checker.verdicts.proofs import Dependency, Operations, Outage, Span, Transactions
+from hearsay.checker.verdicts.verdict import Anomaly, Invalid
 from hearsay.histories.cluster.observation import Leading
 from hearsay.histories.cluster.poll import Status, StatusPoll
 from hearsay.histories.cluster.trace import RoleChanged
@@ -21,6 +23,7 @@ from hearsay.histories.history import FaultWindow, History
 from hearsay.histories.text.formatting import capitalize
 from hearsay.histories.text.notation_parser import parse_history
 from tests.checker.scenes import at, calls, links
+from tests.diagnoses import text_of
 
 
 def lost_write(*faults: FaultWindow, reader: str = "n0", between: str = "") -> History:
@@ -38,7 +41,7 @@ def diagnose(history: History) -> Diagnosis:
 
 
 def diagnosis(history: History) -> str:
-    return diagnose(history).description
+    return text_of(diagnose(history))
 
 
 def blamed_and_listed(found: Diagnosis) -> tuple[list[float], list[float]]:
@@ -47,7 +50,7 @@ def blamed_and_listed(found: Diagnosis) -> tuple[list[float], list[float]]:
     def seconds_in(text: str) -> list[float]:
         return [float(second) for second in re.findall(r", ([\d.]+) s to ", text)]
 
-    return seconds_in(found.description), sorted(seconds_in(" ".join(found.candidates)))
+    return seconds_in(text_of(found)), sorted(seconds_in(" ".join(found.candidates)))
 
 
 @pytest.mark.parametrize(
@@ -163,7 +166,7 @@ def test_each_lost_file_is_named_with_its_own_nodes() -> None:
 def test_a_good_answer_clears_no_fault_if_a_bad_one_came_before_it() -> None:
     between = "2 at n0: read x -> 1 [5 s, 5.1 s]\n2 at n0: read x -> 2 [7.5 s, 7.6 s]"
     found = diagnose(lost_write(at(3, "kill n2"), at(8, "kill"), between=between))
-    assert found.description.endswith("and others in between did not")
+    assert text_of(found).endswith("and others in between did not")
     assert blamed_and_listed(found) == ([], [3, 8])
 
 
@@ -185,7 +188,7 @@ def test_an_element_that_vanished_is_followed_to_the_first_read_without_it() -> 
         "0 at n0: read s -> [] [6.5 s, 6.6 s]\n0 at n0: read s -> [] [20 s, 20.1 s]",
         *(at(second, "kill n2") for second in (2, 5, 7)),
     )
-    assert found.description == (
+    assert text_of(found) == (
         "answers at n0 reflected the write of op 0 until 4.600 s (op 1), and no longer at 6.600 s"
         " (op 2)"
     )
@@ -240,7 +243,7 @@ def test_if_nothing_got_through_after_some_moment_the_faults_next_to_it_are_list
 ) -> None:
     faults = (at(second, "kill n2") for second in (5, 15, 35, 45))
     found = diagnose_lost_element(text, *faults, add=2)
-    assert found.description == (
+    assert text_of(found) == (
         "nothing that was written from 30.000 s on was ever seen at n0, although 3 writes were"
         " acknowledged"
     )
@@ -292,7 +295,7 @@ def test_a_hole_is_not_called_the_end_of_all_writes_and_the_nearest_faults_are_l
     found = diagnose_lost_element(
         f"{ADDS}0 at n0: read s -> [1, 2, 5] [90 s, 91 s]", *faults, add=2
     )
-    assert "nothing that was written" not in found.description
+    assert "nothing that was written" not in text_of(found)
     assert blamed_and_listed(found) == ([], [22, 27, 32, 37, 42, 47, 52, 57])
     assert found.candidates[-1] == "and 4 more faults; the report shows all faults"
 
@@ -312,7 +315,7 @@ def test_writes_after_the_final_reads_do_not_count_as_unseen() -> None:
     )
     history = replace(history, last_reads_until=Nanos(7 * SECOND), faults=(at(2, "kill n2"),))
     found = diagnose_by_faults(history, Anomaly("lost-element", "", evidence=(0, 2)))
-    assert "nothing that was written" not in found.description
+    assert "nothing that was written" not in text_of(found)
 
 
 @pytest.mark.parametrize(("node", "listed"), [("n0", [15]), ("n1", [3, 15])])
@@ -351,13 +354,13 @@ def diagnose_nodes(anomaly: Anomaly, *faults: FaultWindow) -> Diagnosis:
 
 
 DEATH = Anomaly("unexpected death", "", at=20 * SECOND, nodes=("n0",))
-OUTAGE = Anomaly("stall", "", nodes=("n0",), span=AnomalySpan(20 * SECOND, 0, 0))
+OUTAGE = Anomaly("stall", "", nodes=("n0",), proof=Outage(Span(20 * SECOND, 0, 0)))
 
 
 def test_a_death_right_after_a_restart_is_put_down_to_that_stop() -> None:
     found = diagnose_nodes(DEATH, at(3, "kill"), at(18.5, "power"))
-    assert found.description.startswith("n0 died after it had been stopped by a fault (power at 18")
-    assert "unsynced data of the file wal" in found.description
+    assert text_of(found).startswith("n0 died after it had been stopped by a fault (power at 18")
+    assert "unsynced data of the file wal" in text_of(found)
 
 
 @pytest.mark.parametrize("anomaly", [DEATH, OUTAGE], ids=["death", "outage"])
@@ -440,7 +443,7 @@ def test_a_stale_node_is_called_a_follower_or_behind_if_the_records_show_it(
 ) -> None:
     anomaly = Anomaly("nonlinearizable", "", evidence=(0, 1, 2))
     found = diagnose_by_faults(lost_write(reader="n1"), anomaly, states.describe)
-    assert found.description.partition("needs none")[2].removeprefix(". ") == capitalize(state)
+    assert text_of(found).partition("needs none")[2].removeprefix(". ") == capitalize(state)
 
 
 @pytest.mark.parametrize(
@@ -469,14 +472,15 @@ def test_a_diagnosis_opens_with_what_the_blamed_fault_did(
     fault: FaultWindow, reader: str, harm: str | None
 ) -> None:
     found = diagnose(lost_write(fault, reader=reader))
-    opening = None if found.candidates else found.description.partition(" (")[0]
+    opening = None if found.candidates else text_of(found).partition(" (")[0]
     assert opening == (harm and f"n0 acknowledged x = 2{harm}")
 
 
 def sentences(history: History, kind: str = "lost-write", *cycle: Dependency) -> list[str]:
     """Return the diagnosis of an anomaly whose proof is the first and the last operation."""
-    anomaly = Anomaly(kind, "", evidence=(0, len(history.ops) - 1), cycle=cycle)
-    return diagnose_by_faults(history, anomaly).description.split(". ")
+    ends = (0, len(history.ops) - 1)
+    anomaly = Anomaly(kind, "", proof=Transactions(ends, cycle) if cycle else Operations(ends))
+    return text_of(diagnose_by_faults(history, anomaly)).split(". ")
 
 
 @pytest.mark.parametrize(
@@ -589,7 +593,7 @@ def test_a_race_is_suggested_only_if_no_fault_can_have_been_active(
 
 
 def test_a_culprit_that_answered_first_is_not_said_to_have_answered_afterwards() -> None:
-    anomaly = Anomaly("wrong", "", evidence=(0, 1), culprit=0)
+    anomaly = Anomaly("wrong", "", proof=Operations((0, 1), culprit=0))
     assert diagnose_by_faults(calls("read x -> 1 @1, write x 1 @5"), anomaly) == Diagnosis(
         "", ("n0",)
     )
@@ -617,7 +621,8 @@ def test_a_fault_before_the_write_that_a_read_still_returned_is_no_rival() -> No
 
 def test_an_outage_that_began_with_a_fault_is_told_what_that_fault_hit() -> None:
     assert diagnose_nodes(OUTAGE, at(20, "partition")) == Diagnosis(
-        "n0 had no connection to n1 and n2 (partition, 20.000 s to 21.000 s)"
+        "n0 had no connection to n1 and n2 (partition, 20.000 s to 21.000 s)",
+        moments=(20 * SECOND, 21 * SECOND),
     )
 
 

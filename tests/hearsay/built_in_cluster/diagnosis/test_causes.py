@@ -4,9 +4,9 @@ from __future__ import annotations
 
 import pytest
 
-from hearsay.analysis.diagnosis.diagnosis import NO_DIAGNOSIS
 from hearsay.built_in_cluster.diagnosis import blame, stalls
 from hearsay.built_in_cluster.diagnosis.traces import ClusterTraces
+from hearsay.checker.verdicts.diagnosis import NO_DIAGNOSIS
 from hearsay.histories.cluster.trace import (
     Appended,
     Applied,
@@ -22,6 +22,7 @@ from hearsay.histories.cluster.trace import (
     Voted,
     VoteSent,
 )
+from tests.diagnoses import text_of
 
 ALL = ("n0", "n1", "n2")
 
@@ -63,7 +64,7 @@ def test_a_wrong_commit_is_the_fault_of_the_source_only_if_it_reported_so(
 def test_a_follower_that_commits_more_than_its_source_is_to_blame_itself() -> None:
     run = pulling(1, then=(Appended(8, 2, 2, 0), Committed(9, 2, 2, None, "n0")))
     found = blame.diagnose_commit(run, "n1", 9)
-    assert found.description == "n1 had pulled that entry from n0, whose commit point was only 0"
+    assert text_of(found) == "n1 had pulled that entry from n0, whose commit point was only 0"
     assert not found.nodes
 
 
@@ -76,7 +77,7 @@ def test_a_source_that_had_committed_the_entry_is_not_said_to_lag() -> None:
         Committed(9, 2, 2, None, "n0"),
     ]
     found = blame.diagnose_commit(ClusterTraces({"n0": source, "n1": follower}), "n1", 9)
-    assert (found.description, found.rule) == ("", blame.RULE_FOLLOWER_COMMIT)
+    assert (text_of(found), found.rule) == ("", blame.RULE_FOLLOWER_COMMIT)
 
 
 def test_a_source_that_continues_another_log_is_blamed() -> None:
@@ -177,5 +178,5 @@ def test_elections_without_a_winner_are_described(
 ) -> None:
     run = ClusterTraces({"n0": [booted(), *n0], "n1": [booted(), *n1], "n2": [booted()]})
     found = stalls.diagnose_no_leader(run, ALL, 0, 99, ())
-    assert message in found.description
+    assert message in text_of(found)
     assert found[1:4] == blamed

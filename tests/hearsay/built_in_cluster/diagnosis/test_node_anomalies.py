@@ -10,7 +10,7 @@ import pytest
 from hearsay.analysis.diagnosis.fault_context import describe_active_faults
 from hearsay.base.units import SECOND, Nanos
 from hearsay.built_in_cluster.diagnosis.node_anomalies import RULE_UP_TO_DATE, NodeDiagnoser
-from hearsay.checker.verdicts.anomalies import rule_broken_by
+from hearsay.checker.verdicts.kinds import kind_named
 from hearsay.checker.verdicts.verdict import Anomaly
 from hearsay.histories.cluster.trace import (
     Appended,
@@ -24,6 +24,7 @@ from hearsay.histories.cluster.trace import (
 )
 from hearsay.histories.history import FaultWindow
 from tests.checker.raft.scripts import booted
+from tests.diagnoses import text_of
 from tests.fake_system import cuts_in
 
 
@@ -73,7 +74,7 @@ def test_a_fault_is_named_if_it_held_the_node_at_that_moment(
     held: FaultWindow, expected: str
 ) -> None:
     around = NodeDiagnoser([held], {})
-    assert around.explain(violation("commit rule")).description == (
+    assert text_of(around.explain(violation("commit rule"))) == (
         expected and f"at that time, {expected} ({held.kind}, 2.000 s to 4.000 s)"
     )
     assert describe_active_faults([held], ["n0"], 5 * SECOND) == ""
@@ -89,15 +90,15 @@ def test_a_fault_is_named_if_it_held_the_node_at_that_moment(
     ids=["behind", "role", "other death"],
 )
 def test_traces_show_what_led_to_a_violation(found: Anomaly, expected: str) -> None:
-    assert NodeDiagnoser([], TRACES).explain(found).description == expected
+    assert text_of(NodeDiagnoser([], TRACES).explain(found)) == expected
     # Times of nodes with wrong clocks cannot be compared.
-    assert NodeDiagnoser([fault("clock:bump", "n1")], TRACES).explain(found).description == ""
+    assert text_of(NodeDiagnoser([fault("clock:bump", "n1")], TRACES).explain(found)) == ""
 
 
 @pytest.mark.parametrize(
     ("code", "rule"),
     [
-        ("commit-beyond-log", rule_broken_by("commit point within the log")),
+        ("commit-beyond-log", kind_named("commit point within the log").rule),
         ("truncate-as-leader", ""),
     ],
 )
@@ -105,9 +106,9 @@ def test_a_death_is_explained_by_the_code_in_the_trace(code: ViolationCode, rule
     traces = TRACES | {"n0": [*TRACES["n0"], Stopped(3 * SECOND, "any text", code)]}
     death = violation("unexpected death")
     found = NodeDiagnoser([], traces).explain(death)
-    assert found.description == "n0, a leader, pulled entries from n1, whose log ended at entry 7"
+    assert text_of(found) == "n0, a leader, pulled entries from n1, whose log ended at entry 7"
     assert found.rule == rule
-    assert NodeDiagnoser([fault("clock:bump", "n1")], traces).explain(death).description == ""
+    assert text_of(NodeDiagnoser([fault("clock:bump", "n1")], traces).explain(death)) == ""
 
 
 def test_voter_for_a_candidate_with_an_older_log_is_named() -> None:
@@ -122,7 +123,7 @@ def test_voter_for_a_candidate_with_an_older_log_is_named() -> None:
         "n2": [Appended(at=1, index=6, term=1, digest=0), Voted(at=3, term=2, candidate="n0")],
     }
     lost = replace(violation("leader completeness"), at=4)
-    assert NodeDiagnoser([], traces).explain(lost).description == (
+    assert text_of(NodeDiagnoser([], traces).explain(lost)) == (
         "the log of n0 ended at entry 6 of term 1, but nodes with newer logs voted for it: n1"
         " (last entry 7 of term 1)"
     )
@@ -139,7 +140,7 @@ def test_of_a_cluster_that_never_settles_the_nodes_that_lag_behind_are_named() -
     traces["n1"] += [RoleChanged(4 * SECOND, "leader", 2), Stopped(5 * SECOND, "shut down")]
     stuck = replace(violation("never settles"), nodes=("n0", "n1"))
     assert (
-        NodeDiagnoser([], traces).explain(stuck).description
+        text_of(NodeDiagnoser([], traces).explain(stuck))
         == "n1 has received no entry since 1.000 s"
     )
 
@@ -153,15 +154,16 @@ def test_of_a_cluster_without_a_leader_the_last_one_is_named() -> None:
     }
     stuck = violation("never settles")
     message = "no node became leader after n0, which last acted as leader at 2.000 s"
-    assert NodeDiagnoser([], traces).explain(stuck).description == message
-    assert NodeDiagnoser([], traces).explain(replace(stuck, at=9 * SECOND))[:3:2] == (
+    assert text_of(NodeDiagnoser([], traces).explain(stuck)) == message
+    late = NodeDiagnoser([], traces).explain(replace(stuck, at=9 * SECOND))
+    assert (text_of(late), late.at) == (
         f"{message}. No node started an election from 2.000 s to 9.000 s",
         2 * SECOND,
     )
-    assert NodeDiagnoser([fault("clock:rate", "n1")], traces).explain(stuck).description == message
-    assert not NodeDiagnoser([], {"n0": traces["n0"][:1]}).explain(stuck).description
+    assert text_of(NodeDiagnoser([fault("clock:rate", "n1")], traces).explain(stuck)) == message
+    assert not text_of(NodeDiagnoser([], {"n0": traces["n0"][:1]}).explain(stuck))
     never = NodeDiagnoser([], {"n0": traces["n0"][1:]}).explain(stuck)
-    assert never.description.startswith("no node ever became leader")
+    assert text_of(never).startswith("no node ever became leader")
 
 
 def test_a_leader_that_keeps_its_role_in_a_later_term_is_named() -> None:
@@ -170,29 +172,29 @@ def test_a_leader_that_keeps_its_role_in_a_later_term_is_named() -> None:
         TermAdopted(at=2 * SECOND, term=2),
     ]
     wrote = violation("entries come from leaders")
-    assert NodeDiagnoser([], {"n0": kept}).explain(wrote).description == (
+    assert text_of(NodeDiagnoser([], {"n0": kept}).explain(wrote)) == (
         "n0 kept leading in term 2, although it was elected for term 1: it did not step down when"
         " it saw a later term at 2.000 s"
     )
     stepped_down = RoleChanged(at=2 * SECOND, role="follower", term=2)
-    assert not NodeDiagnoser([], {"n0": [*kept, stepped_down]}).explain(wrote).description
+    assert not text_of(NodeDiagnoser([], {"n0": [*kept, stepped_down]}).explain(wrote))
 
 
 def test_a_node_that_lost_its_data_was_wiped_by_the_test() -> None:
     empty = msgspec.structs.replace(booted(3 * SECOND), members=("n0",))
     around = NodeDiagnoser([fault("damage:wipe", "n0")], {"n0": [empty]})
-    messages = around.explain(violation("terms never go back")).description
+    messages = text_of(around.explain(violation("terms never go back")))
     assert messages.startswith(
         "a fault destroyed data of n0 (damage:wipe at 2.000 s). A correct node "
     )
     kept = {"n0": [msgspec.structs.replace(empty, last_index=3, last_term=1)]}
-    assert NodeDiagnoser([fault("power", "n0")], kept).explain(
-        violation("recovery")
-    ).description == ("a fault had stopped n0 (power at 2.000 s)")
-    assert NodeDiagnoser([fault("crash", "n0")], kept).explain(
-        violation("recovery")
-    ).description == ("a fault had crashed n0 in the middle of its work (crash, after 2.000 s)")
+    assert text_of(NodeDiagnoser([fault("power", "n0")], kept).explain(violation("recovery"))) == (
+        "a fault had stopped n0 (power at 2.000 s)"
+    )
+    assert text_of(NodeDiagnoser([fault("crash", "n0")], kept).explain(violation("recovery"))) == (
+        "a fault had crashed n0 in the middle of its work (crash, after 2.000 s)"
+    )
     dying = violation("unexpected death")
-    assert NodeDiagnoser([fault("kill", "n0")], {}).explain(dying).description == (
+    assert text_of(NodeDiagnoser([fault("kill", "n0")], {}).explain(dying)) == (
         "n0 died after it had been stopped by a fault (kill at 2.000 s) and restarted"
     )

@@ -20,6 +20,7 @@ from hearsay.checker.linearizability.check import LinearizabilityChecker
 from hearsay.checker.models.register import CasRegister
 from hearsay.checker.transactions.checker import TransactionChecker
 from hearsay.checker.verdicts.causes import Cause
+from hearsay.checker.verdicts.proofs import Operations
 from hearsay.checker.verdicts.severity import Severity
 from hearsay.checker.verdicts.verdict import Anomaly, Inconclusive, Invalid, Verdict
 from hearsay.histories.calls.call import Ok
@@ -242,7 +243,12 @@ def second_check(checker: Checker = REGISTER, text: str = HEALTHY) -> SecondChec
     [
         pytest.param(ODD, LOST_WRITE, False, id="two answers"),
         pytest.param(replace(ODD, evidence=(1,)), LOST_WRITE, True, id="one answer"),
-        pytest.param(replace(ODD, evidence=(1,), given="x is 2"), LOST_WRITE, False, id="given"),
+        pytest.param(
+            replace(ODD, evidence=(1,), proof=Operations((1,), given="x is 2")),
+            LOST_WRITE,
+            False,
+            id="given",
+        ),
         pytest.param(replace(ODD, severity=Severity.STALE_READ), LOST_WRITE, True, id="not lost"),
         pytest.param(replace(ODD, severity=Severity.STALE_READ), STALE_READ, False, id="stale"),
         pytest.param(ODD, "other: odd", True, id="no general signature"),

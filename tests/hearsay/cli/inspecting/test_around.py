@@ -52,7 +52,7 @@ def test_the_failure_reaches_from_the_first_operation_of_the_proof_to_the_last(
 
 
 def test_a_failure_of_nodes_has_a_time_but_no_operations(tmp_path: Path) -> None:
-    died = replace(STALE, evidence=(), at=700 * MS)
+    died = replace(STALE, evidence=(), proof=None, at=700 * MS)
     part = window_around("failure", 250.0, run_with(tmp_path, Invalid((died,))), HISTORY)
     assert part == Window(begin_ns=450 * MS, end_ns=950 * MS, ops=frozenset())
 

@@ -13,6 +13,7 @@ import pytest
 from hearsay.base.units import Nanos
 from hearsay.built_in_cluster.simulated.exploration.swarm import sample_plan
 from hearsay.built_in_cluster.simulated.run import simulate
+from hearsay.checker.verdicts.diagnosis import Diagnosis
 from hearsay.checker.verdicts.verdict import Anomaly, Invalid
 from hearsay.cli.web.app import create_app
 from hearsay.cli.web.campaign_page import render_campaign_page
@@ -65,10 +66,8 @@ def store(tmp_path: Path) -> Path:
     root = tmp_path / "runs"
     run_check(root, finished(root, 1), valid("2 keys"))
     wrong = finished(root, 2, bug="stale-read", faults=("kill",))
-    anomaly = Anomaly(
-        kind="lost", source="s", evidence=(1,), explanation=HOSTILE, diagnosis=f"n1 {HOSTILE}"
-    )
-    run_check(root, wrong, Invalid((anomaly,)))
+    anomaly = Anomaly(kind="lost", source="s", evidence=(1,), explanation=HOSTILE)
+    run_check(root, wrong, Invalid((anomaly,), diagnoses={anomaly: Diagnosis(f"n1 {HOSTILE}")}))
     wrong.report.write_text("<script>report()</script>")
     keys = wrong.path / "certificates"  # As a user's system might make them.
     keys.mkdir()

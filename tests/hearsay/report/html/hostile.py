@@ -8,7 +8,8 @@ from typing import Any, Final
 from hearsay.analysis.diagnosis.messages import Arrow, Messages
 from hearsay.base.units import Nanos
 from hearsay.checker.raft.timeline import Boot, ClusterTimeline, Leadership, Point, ProcessExit
-from hearsay.checker.verdicts.verdict import Anomaly, Dependency, Invalid
+from hearsay.checker.verdicts.proofs import Dependency, Operations, Transactions
+from hearsay.checker.verdicts.verdict import Anomaly, Invalid
 from hearsay.histories.calls.call import Failed, Indeterminate, Ok, Read, Write
 from hearsay.histories.cluster.event import Note
 from hearsay.histories.history import FaultWindow, History
@@ -103,22 +104,22 @@ def _anomalies(count: int) -> tuple[Anomaly, Anomaly]:
     anomaly = Anomaly(
         kind=NASTY[0],
         source=NASTY[1],
-        evidence=tuple(range(count)),
         explanation=whole,
         details=(*NASTY, f"possible state {NASTY[0]}"),
         at=5_000_000,
         nodes=NASTY,
-        culprit=0,
-        order=tuple(range(1, count)),
+        proof=Operations(tuple(range(count)), culprit=0, order=tuple(range(1, count))),
     )
     cycle = Anomaly(
         kind=NASTY[1],
         source=NASTY[0],
-        evidence=(0, 3),
         explanation=whole,
-        cycle=tuple(
-            Dependency(earlier=a, later=b, kind=text, key=text, why=text)
-            for a, b, text in ((0, 3, NASTY[0]), (3, 0, NASTY[2]))
+        proof=Transactions(
+            (0, 3),
+            tuple(
+                Dependency(earlier=a, later=b, kind=text, key=text, why=text)
+                for a, b, text in ((0, 3, NASTY[0]), (3, 0, NASTY[2]))
+            ),
         ),
     )
     return anomaly, cycle

@@ -9,7 +9,8 @@ import pytest
 
 import hearsay
 from hearsay.checker.transactions.check import check
-from hearsay.checker.verdicts.verdict import Anomaly, Dependency, Invalid
+from hearsay.checker.verdicts.proofs import Dependency, Transactions
+from hearsay.checker.verdicts.verdict import Anomaly, Invalid
 from hearsay.histories.history import History
 from hearsay.histories.text.notation_parser import parse_history
 from hearsay.report.html.cycle_boxes import Box, boxes_of
@@ -39,7 +40,9 @@ def _boxes(one: str, other: str, kind: str) -> list[Box]:
         Dependency(earlier=0, later=1, kind=kind, key="x", why=""),
         Dependency(earlier=1, later=0, kind="realtime", key="", why=""),
     )
-    return boxes_of(cycle, history, names_in_cycle(Anomaly("", "", cycle=cycle)))
+    return boxes_of(
+        cycle, history, names_in_cycle(Anomaly("", "", proof=Transactions((0, 1), cycle)))
+    )
 
 
 @pytest.mark.parametrize(

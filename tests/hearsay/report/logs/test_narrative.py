@@ -11,7 +11,9 @@ import pytest
 
 from hearsay.analysis.diagnosis.messages import Arrow
 from hearsay.base.units import MS, SECOND, Nanos
+from hearsay.checker.verdicts.diagnosis import NO_DIAGNOSIS, Diagnosis
 from hearsay.checker.verdicts.failure import failure_of
+from hearsay.checker.verdicts.proofs import NodeEvents
 from hearsay.checker.verdicts.severity import Severity
 from hearsay.checker.verdicts.verdict import Anomaly, Invalid
 from hearsay.histories.cluster.observation import Down, LogSize, ProxyPort, Up
@@ -47,8 +49,10 @@ def narrated(
     anomaly: Anomaly = LOST,
     history: History = HISTORY,
     trace: Sequence[NodeEvent] = (),
+    diagnosis: Diagnosis = NO_DIAGNOSIS,
 ) -> Narrative:
-    narrative = narrative_of(failure_of(Invalid((anomaly,))), run, history, (), {"n1": trace})
+    verdict = Invalid((anomaly,), diagnoses={anomaly: diagnosis})
+    narrative = narrative_of(failure_of(verdict), run, history, (), {"n1": trace})
     assert narrative is not None
     lines = tuple(line for line in narrative.lines if line.source != "violation")
     assert len(lines) == len(narrative.lines) - 1
@@ -105,7 +109,7 @@ def test_of_a_trace_it_has_the_rare_events_and_those_of_the_proof(run: RunDirect
     trace: list[NodeEvent] = [TermAdopted(at=term * SECOND, term=term) for term in range(1, 20)]
     trace.insert(8, RoleChanged(at=8 * SECOND + 1, role="leader", term=8))
     broken = Anomaly("terms never go back", "", since=SECOND, at=19 * SECOND, nodes=("n1",))
-    broken = replace(broken, node_events=(("n1", trace[0]), ("n1", trace[-1])))
+    broken = replace(broken, proof=NodeEvents((("n1", trace[0]), ("n1", trace[-1]))))
     trace.append(RoleChanged(at=19 * SECOND, role="follower", term=19))
     shown = [
         (line.at // SECOND, line.is_proof) for line in narrated(run, broken, trace=trace).lines
@@ -137,10 +141,12 @@ def test_the_message_of_the_wrong_step_stays_wherever_it_is(
     assert len(without_traffic(narrative).lines) == 5
 
 
-@pytest.mark.parametrize(("diagnosis", "count"), [("", 0), ("n1 had led since 0.200 s", 1)])
+@pytest.mark.parametrize(
+    ("diagnosis", "count"), [(NO_DIAGNOSIS, 0), (Diagnosis("n1 had led", moments=(200 * MS,)), 1)]
+)
 def test_an_early_event_is_shown_if_the_diagnosis_cites_it(
-    run: RunDirectory, diagnosis: str, count: int
+    run: RunDirectory, diagnosis: Diagnosis, count: int
 ) -> None:
     trace = [RoleChanged(at=200 * MS, role="leader", term=1)]
-    narrative = without_traffic(narrated(run, replace(LOST, diagnosis=diagnosis), trace=trace))
+    narrative = without_traffic(narrated(run, trace=trace, diagnosis=diagnosis))
     assert sum(line.source == "trace" for line in narrative.lines) == count
