@@ -57,7 +57,7 @@ svg.cycle text.title { font-weight: 700; }
 svg.cycle text.label { font: 700 12px var(--sans, sans-serif); fill: currentColor; }
 .cycle tspan { font-weight: 400; }
 .cycle .box { fill: var(--raised, #f6f7f9); stroke: var(--muted, #5d6675); }
-.cycle .touched { fill: currentColor; opacity: 0.16; }
+.cycle .touched { fill: currentColor; opacity: 0.16; pointer-events: none; }
 .cycle .divider { stroke: var(--rule, #dfe3ea); }
 .cycle .arrow { fill: none; stroke: currentColor; stroke-width: 1.8; stroke-linejoin: round; }
 .cycle .head { fill: currentColor; }
@@ -80,7 +80,8 @@ def draw_cycle(anomaly: Anomaly, history: History) -> str | None:
     if not 0 < len(anomaly.cycle) <= EDGES_MAX:
         return None
     try:
-        return cycle_svg(anomaly.cycle, history, names_in_cycle(anomaly), anomaly.explanation)
+        names = names_in_cycle(anomaly)
+        return cycle_svg(anomaly.cycle, history, names, anomaly.explanation, has_links=True)
     except KeyError:
         return None
 
@@ -91,9 +92,16 @@ def names_in_cycle(anomaly: Anomaly) -> dict[int, str]:
 
 
 def cycle_svg(
-    cycle: Sequence[Dependency], history: History, names: dict[int, str], title: str
+    cycle: Sequence[Dependency],
+    history: History,
+    names: dict[int, str],
+    title: str,
+    *,
+    has_links: bool = False,
 ) -> str:
     """Return the ``<svg>`` element of a cycle, which is also a complete SVG document.
+
+    If it ``has_links``, each transaction leads to its operation in the report around it.
 
     Raises:
         KeyError: The cycle names an operation that is not in ``history``, or not in ``names``.
@@ -109,7 +117,10 @@ def cycle_svg(
     width = _LEFT_PX + inner_px + _LANE_PX + _LANES_APART_PX + 2
     height = tops[-1] - _GAP_PX // 2
 
-    parts = [part for index, box in enumerate(boxes) for part in _box(box, tops[index], inner_px)]
+    parts = []
+    for index, box in enumerate(boxes):
+        drawn = "".join(_box(box, tops[index], inner_px))
+        parts.append(f'<a href="#op={box.edge.earlier}">{drawn}</a>' if has_links else drawn)
     parts += (_arrow(boxes, index, tops, inner_px, label) for index, label in enumerate(labels))
     return (
         f'<svg xmlns="http://www.w3.org/2000/svg" class="cycle" role="img" width="{width}"'

@@ -12,7 +12,7 @@ import * as messages from "./messages.js";
 import * as picture from "./picture.js";
 import * as strip from "./strip.js";
 import * as timeline from "./timeline.js";
-import { BEGIN, CAUSE, END, TIMED, anomalies, faults, continuations, ops } from "./data.js";
+import { BEGIN, CAUSE, END, TIMED, anomalies, faults, continuations, ops, rowOf } from "./data.js";
 import { CLOSE, closeUp, isProof, overview, picked, pickMoment, pickOp } from "./chosen.js";
 import { seconds } from "./format.js";
 import { moved } from "./navigation.js";
@@ -119,6 +119,9 @@ function connectCopy(button, text) {
 function showFirstView() {
   if (first >= 0) {
     goTo(first);
+    // The diagnosis may tell of an earlier step, but the reader wants to see the wrong answer first.
+    const wrong = rowOf(anomalies[first].culprit ?? -1);
+    if (wrong >= 0 && wrong !== picked.row) pickOp(wrong);
     if (continuations.interval) {
       const [from, to] = continuations.interval, pad = Math.max(overview.span * 0.1, 500e6);
       overview.show(Math.min(overview.from, from - pad), Math.max(overview.to, to + pad));

@@ -13,7 +13,7 @@ from hearsay.base.units import SECOND, Nanos
 from hearsay.report.data import ReportData
 from hearsay.report.logs.node_logs import Excerpt, NodeLine
 from tests.hearsay.report.html.browser import Opened, Show, browser, show
-from tests.hearsay.report.synthetic import invalid_report, valid_report
+from tests.hearsay.report.synthetic import invalid_report, skewed_report, valid_report
 
 __all__ = ["browser", "show"]  # Fixtures that the tests use by their names.
 
@@ -113,6 +113,12 @@ def test_an_operation_of_the_proof_leads_to_its_details(show: Show) -> None:
         expect(tab.page.locator("#picked")).to_contain_text(f"Operation #{index}")
         expect(tab.page.locator("#timeline")).to_be_in_viewport()
         expect(tab.page.locator("#by-key")).to_have_value("k3")
+
+
+def test_a_transaction_of_a_cycle_leads_to_its_details(show: Show) -> None:
+    with show(skewed_report()) as tab:
+        tab.page.locator(".ring a").first.click()
+        expect(tab.page.locator("#picked")).to_contain_text("Operation #0")
 
 
 def test_showing_the_violation_puts_it_into_the_address(show: Show) -> None:

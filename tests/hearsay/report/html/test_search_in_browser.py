@@ -173,6 +173,16 @@ def test_long_warnings_and_log_lines_can_be_expanded(show: Show) -> None:
             assert text in tab.text(part)
 
 
+def test_a_long_explanation_can_be_expanded(show: Show) -> None:
+    anomaly = Anomaly("wrong", LONG_TEXT, evidence=(0,), details=(f"{LONG_TEXT} last",))
+    with show(report_of(history_of(CALLS), {"checker": Invalid((anomaly,))})) as tab:
+        tab.page.get_by_text("Details of the search").click()
+        for part, word in (("h1", "needle"), (".details", "last")):
+            assert word not in tab.text(part)
+            tab.page.locator(part).get_by_text("show all").click()
+            assert word in tab.text(part)
+
+
 def test_the_page_says_so_if_long_values_do_not_fit(
     show: Show, monkeypatch: pytest.MonkeyPatch
 ) -> None:
