@@ -29,6 +29,7 @@ from hearsay.analysis.diagnosis.last_good import (
     Vanished,
     trace_miss,
 )
+from hearsay.analysis.diagnosis.races import diagnose_race
 from hearsay.base.units import Nanos
 from hearsay.checker.by_workload.failed_sources import attempted_writes
 from hearsay.checker.interface.observations import elements_of, identities_of
@@ -117,6 +118,8 @@ def explain_by_faults(history: History, anomaly: Anomaly, culprit: Op) -> Diagno
         interval = _interval_of_miss(faults, miss, culprit, clock)
     else:
         interval = _interval_of_proof(faults, anomaly, evidence, culprit)
+    if is_miss and (race := diagnose_race(history, anomaly, culprit, interval.faults)).description:
+        return race
     pairs = _pairs_of(history, evidence, culprit)
 
     # Blame a fault only if it is the only suspect, and it explains some pair of answers.

@@ -214,3 +214,34 @@ def test_an_onset_needs_three_failed_calls(count: int, *, has_onset: bool) -> No
 def test_calls_that_began_to_fail_just_after_healing_date_a_failed_recovery() -> None:
     anomaly = shown("never recovers", run("x", since_s=47), since_s=20)
     assert anomaly.headline.startswith("calls began to fail at 47.000 s")
+
+
+def failing(*reasons: tuple[str, str, int]) -> History:
+    """Return a history with one good call, and then so many calls at each node that fail so."""
+    failures = [(node, reason) for node, reason, count in reasons for _ in range(count)]
+    lines = (
+        f"{number} at {node}: write x 1: failed ({reason}) [{20 + number} s, {20 + number}.5 s]"
+        for number, (node, reason) in enumerate(failures, start=1)
+    )
+    early = "0 at n1: write x 1: failed (early) [1 s, 2 s]\n0 at n1: write x 1 [3 s, 4 s]"
+    return parse_history("\n".join((early, *lines)))
+
+
+def errors_in(history: History) -> list[tuple[int, str, tuple[str, ...]]]:
+    proof = shown("stall", history, since_s=21).proof
+    assert isinstance(proof, Outage)
+    return [(error.count, error.text, error.nodes) for error in proof.errors]
+
+
+def test_a_stall_has_the_commonest_errors_of_its_own_time_and_nodes() -> None:
+    history = failing(
+        ("n0", "down", 9),
+        ("n1", "busy", 1),
+        ("n1", "sealed for 3 s", 2),
+        ("n1", "sealed for 4 s", 2),
+    )
+    assert errors_in(history) == [(4, "sealed for … s", ("n1",)), (1, "busy", ("n1",))]
+
+
+def test_a_stall_has_the_errors_of_other_nodes_if_its_own_got_no_call() -> None:
+    assert errors_in(failing(("n0", "down", 2), ("n2", "down", 2))) == [(4, "down", ("n0", "n2"))]

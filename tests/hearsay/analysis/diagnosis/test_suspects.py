@@ -641,3 +641,29 @@ def test_a_fault_is_a_candidate_if_it_was_recent_or_hit_the_files_of_a_failed_no
     anomaly: Anomaly, fault: FaultWindow, listed: list[float]
 ) -> None:
     assert blamed_and_listed(diagnose_nodes(anomaly, fault)) == ([], listed)
+
+
+def lasting(began_s: int, ended_s: int, name: str) -> FaultWindow:
+    return replace(at(began_s, name), ended=Nanos(ended_s * SECOND))
+
+
+@pytest.mark.parametrize(
+    ("faults", "end_s", "is_blamed"),
+    [
+        ((lasting(20, 30, "pause"),), 30.2, True),
+        ((lasting(20, 30, "pause"), lasting(5, 40, "partition")), 30.2, True),
+        ((lasting(20, 30, "pause"), lasting(20, 30, "partition")), 30.2, False),
+        ((lasting(20, 30, "pause"),), 45, False),
+        ((lasting(10, 30, "pause"),), 30.2, False),
+    ],
+    ids=["alone", "beside a longer one", "two", "the stall is longer", "the fault is longer"],
+)
+def test_a_stall_is_put_down_to_the_one_fault_that_began_and_ended_with_it(
+    faults: tuple[FaultWindow, ...], end_s: float, *, is_blamed: bool
+) -> None:
+    found = diagnose_nodes(replace(OUTAGE, at=round(end_s * SECOND)), *faults)
+    plainly = (
+        "the stall began with one fault (pause of n0, 20.000 s to 30.000 s), and lasted as long as"
+        " that fault"
+    )
+    assert ((found.description, found.candidates) == (plainly, ())) == is_blamed
