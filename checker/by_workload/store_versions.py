@@ -32,7 +32,9 @@ def check_store_versions(history: History) -> Verdict | None:
 
     stale = _stale_answers(ops)
     if not stale:
-        return conclude((), Observations(used=len(ops), what="versions of the store"))
+        return conclude(
+            (), Observations(used=len(ops), what="versions of the store", noun="version")
+        )
     shown = tuple(_anomaly(earlier, later) for earlier, later in stale[:SHOWN_MAX])
     return Invalid(shown, more=len(stale) - len(shown))
 

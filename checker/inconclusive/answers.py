@@ -74,8 +74,7 @@ def check_answers(history: History, events: Sequence[Event] = ()) -> Verdict:
     else:
         undecided = _check_mostly_unanswered(history, events)
 
-    what = "kind of call" if len(answered_kinds) == 1 else "kinds of calls"
-    observed = Observations(used=len(answered_kinds), what=what)
+    observed = Observations(used=len(answered_kinds), what="kinds of calls", noun="kind of call")
     return conclude(malformed, observed, undecided=undecided)
 
 

@@ -68,7 +68,9 @@ def check_faults(events: Iterable[Event]) -> Verdict:
         ("faults without effect", len(ineffective)),
         ("faults of unknown effect", len(unknown)),
     )
-    observed = Observations(used=len(effective), what="faults took effect", left_out=left_out)
+    observed = Observations(
+        used=len(effective), what="faults took effect", noun="fault took effect", left_out=left_out
+    )
     return conclude((), observed)
 
 

@@ -104,6 +104,7 @@ def count_observations(history: History) -> Observations:
     return Observations(
         used=used,
         what="answers that revealed state",
+        noun="answer",
         left_out=() if used else count_by_outcome(history),
     )
 

@@ -29,11 +29,13 @@ _LOSSES: Final = ("lost-element", "lost-entry", "lost-write", "lost-commit", "la
 class Tally(Struct):
     """Counts the observations that a checker uses, and those left out for each reason.
 
-    ``what`` names the observations in the plural ("snapshots"). Each reason in ``left_out`` is a
-    plural phrase too ("answers of nil"), and so is each flaw in ``allowed`` ("stale elements").
+    ``what`` names the observations in the plural ("snapshots"), and ``noun`` one of them. Each
+    reason in ``left_out`` is a plural phrase too ("answers of nil"), and so is each flaw in
+    ``allowed`` ("stale elements").
     """
 
     what: str
+    noun: str
     used: int = 0
     left_out: Counter[str] = field(default_factory=Counter)
     allowed: Counter[str] = field(default_factory=Counter)
@@ -59,7 +61,9 @@ class Tally(Struct):
         if not self.used and not left_out:
             left_out = count_by_outcome(history)
         allowed = tuple((flaw, count) for flaw, count in self.allowed.items() if count > 0)
-        return Observations(used=self.used, what=self.what, left_out=left_out, allowed=allowed)
+        return Observations(
+            used=self.used, what=self.what, noun=self.noun, left_out=left_out, allowed=allowed
+        )
 
 
 def anomaly(

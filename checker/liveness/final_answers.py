@@ -69,7 +69,7 @@ class FinalAnswersChecker(Checker):
             detail = f"no final read was made at {', '.join(uncalled)}"
             undecided = Inconclusive(Cause.NOT_SERVING, detail)
 
-        observed = Observations(used=len(called), what="nodes read at the end")
+        observed = Observations(used=len(called), what="nodes read at the end", noun="node")
         return conclude(anomalies, observed, undecided=undecided)
 
 

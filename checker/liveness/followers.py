@@ -45,7 +45,7 @@ def check_followers(
     lags = (next(_lags(period, commits, guarantee), None) for period in periods)
     return conclude(
         [lag for lag in lags if lag is not None],
-        Observations(used=len(periods), what="long periods"),
+        Observations(used=len(periods), what="long periods", noun="period"),
     )
 
 

@@ -64,11 +64,14 @@ def check_transfers(
             failures.append(transfer)
 
         if len(failures) == FAILURES_MIN:
-            return conclude([_anomaly(failures)], Observations(used=FAILURES_MIN, what="transfers"))
+            return conclude(
+                [_anomaly(failures)],
+                Observations(used=FAILURES_MIN, what="transfers", noun="transfer"),
+            )
 
     if not successes:
         return None
-    return conclude((), Observations(used=successes, what="transfers"))
+    return conclude((), Observations(used=successes, what="transfers", noun="transfer"))
 
 
 def _finished_transfers(events: Sequence[Event]) -> list[_Transfer]:

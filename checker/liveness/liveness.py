@@ -49,7 +49,7 @@ def check_liveness(events: Sequence[Event], traces: Mapping[str, Sequence[NodeEv
 
     return conclude(
         [finding for finding in findings if isinstance(finding, Anomaly)],
-        Observations(used=len(lag_checks), what="checks of replication lag"),
+        Observations(used=len(lag_checks), what="checks of replication lag", noun="check"),
         note=lag_checks[-1].detail if lag_checks else "",
         undecided=next((found for found in findings if isinstance(found, Inconclusive)), None),
     )

@@ -107,7 +107,7 @@ def check_simulated_traces(
     ]
     if degraded_commit_ns is not None:
         found += _degraded_stalls(faults, timelines, leaderships, degraded_commit_ns)
-    observed = Observations(used=len(leaderships), what="leaderships")
+    observed = Observations(used=len(leaderships), what="leaderships", noun="leadership")
     return conclude(found, observed, f"{faults.checkable_count} periods checked")
 
 

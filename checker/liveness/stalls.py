@@ -201,7 +201,7 @@ class StallChecker:
         limit_s = self._guarantee.stall_max_ns / 1e9
         return conclude(
             [self._anomaly(stall) for stall in proven],
-            Observations(used=len(self._history.ops), what="operations"),
+            Observations(used=len(self._history.ops), what="operations", noun="operation"),
             f"no stall was longer than {limit_s:g} s",
             undecided=undecided,
         )

@@ -120,7 +120,9 @@ def check_limits(
             detail = f"{limit.metric} was not measured, so --option {limit.option} is undecided"
             return Inconclusive(Cause.INCOMPLETE_EVIDENCE, detail)
     limits_text = ", ".join(f"{limit.option}={limit.bound:g}" for limit in limits)
-    return Valid(Observations(used=len(limits), what="metrics"), f"within {limits_text}")
+    return Valid(
+        Observations(used=len(limits), what="metrics", noun="metric"), f"within {limits_text}"
+    )
 
 
 def _describe_excess(limit: MetricLimit, metric: Metric) -> str:

@@ -22,7 +22,6 @@ from hearsay.checker.raft.violations import Invariant, Violations, Witness
 from hearsay.checker.verdicts.causes import Cause
 from hearsay.checker.verdicts.verdict import Inconclusive, Invalid, Observations, Verdict
 from hearsay.histories.cluster.trace import NodeEvent
-from hearsay.histories.text.formatting import format_count_phrase
 
 EVENTS_PER_DEADLINE_CHECK: Final = 4_096
 """A check of traces looks at its deadline once in this many events; a guess."""
@@ -82,8 +81,9 @@ def check_invariants(
     observed = Observations(
         used=sum(seen.used for seen in observations),
         what=", ".join(seen.what for seen in observations),
+        noun=observations[0].noun,
     )
-    note = ", ".join(format_count_phrase(seen.used, seen.what) for seen in observations)
+    note = ", ".join(seen.counted for seen in observations)
     return violations.valid_verdict(observed, note)
 
 

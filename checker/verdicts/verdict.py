@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import re
 from collections import Counter
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import KW_ONLY, dataclass, field, replace
@@ -26,7 +25,7 @@ from hearsay.checker.verdicts.proofs import (
 from hearsay.checker.verdicts.severity import Severity
 from hearsay.histories.cluster.trace import NodeEvent
 from hearsay.histories.op import Op
-from hearsay.histories.text.formatting import format_count_phrase
+from hearsay.histories.text.formatting import format_count
 
 
 @dataclass(frozen=True, slots=True)
@@ -167,7 +166,8 @@ class Observations:
 
     Attributes:
         used: The number of answers that were checked.
-        what: A plural noun for those answers: "reads", "snapshots of all accounts".
+        what: A plural phrase for those answers: "snapshots of all accounts".
+        noun: One of them, in a word: "snapshot".  It is not stored with a run.
         left_out: The number of other answers that could not be used, by reason. A reason is a
             plural noun phrase, too: "reads that answered nil".
         allowed: The flaws that were seen but break no rule, counted likewise: "stale elements".
@@ -175,22 +175,28 @@ class Observations:
 
     used: int
     what: str
+    noun: str = field(default="", compare=False)
     left_out: tuple[tuple[str, int], ...] = ()
     allowed: tuple[tuple[str, int], ...] = ()
 
     @property
+    def counted(self) -> str:
+        """Return "3 reads that saw a value", or "1 read"."""
+        return f"1 {self.noun}" if self.used == 1 and self.noun else f"{self.used:,} {self.what}"
+
+    @property
     def left_out_text(self) -> str:
-        """Describe unused answers, as in "left out: 3 reads without an answer"; "" if none."""
+        """Describe unused answers, as in "left out: reads without an answer (3)"; "" if none."""
         return _format_counts("left out", self.left_out)
 
     @property
     def allowed_text(self) -> str:
-        """Describe flaws that break no rule, as in "allowed: 2 stale elements"; "" if none."""
+        """Describe flaws that break no rule, as in "allowed: stale elements (2)"; "" if none."""
         return _format_counts("allowed", self.allowed)
 
 
 def _format_counts(label: str, counts: Iterable[tuple[str, int]]) -> str:
-    listed = ", ".join(format_count_phrase(count, what) for what, count in counts if count)
+    listed = ", ".join(f"{what} ({count:,})" for what, count in counts if count)
     return f"{label}: {listed}" if listed else ""
 
 
@@ -211,7 +217,7 @@ class InvariantScope:
 class Valid:
     """The verdict that something was observed, and that nothing is wrong with it.
 
-    ``note`` says what was observed, and how ("4,203 reads; left out: 2 reads without an answer").
+    ``note`` says what was observed, and how ("4,203 reads; left out: failed reads (2)").
     ``holds`` says what was found to hold ("the history is linearizable (4,203 answers checked)").
     Checkers create this verdict with the function ``conclude``.
     """
@@ -306,8 +312,7 @@ def conclude(
         suffix = f" ({details})" if details else ""
         return Inconclusive(Cause.NOTHING_TO_CHECK, f"there were no {observed.what}{suffix}")
 
-    counted = format_count_phrase(observed.used, observed.what)
-    return Valid(observed, _join_notes(counted, note, observed.left_out_text))
+    return Valid(observed, _join_notes(observed.counted, note, observed.left_out_text))
 
 
 def with_guarantee(verdict: Verdict, guarantee: str) -> Verdict:
@@ -317,14 +322,9 @@ def with_guarantee(verdict: Verdict, guarantee: str) -> Verdict:
     # A guarantee may say "no write was {lost}".  If answers were left out, we can only claim that
     # none was *found* lost.
     lost = "found lost" if verdict.observed.left_out_text else "lost"
-    seen = format_count_phrase(verdict.observed.used, _plural_noun(verdict.observed.what))
+    observed = verdict.observed
+    seen = format_count(observed.used, observed.noun) if observed.noun else observed.counted
     return replace(verdict, holds=f"{guarantee.replace('{lost}', lost)} ({seen} checked)")
-
-
-def _plural_noun(phrase: str) -> str:
-    """Return the first word that ends in s, or else ``phrase``: "reads of a key" gives "reads"."""
-    noun = re.search(r"\w+s\b", phrase)
-    return noun[0] if noun else phrase
 
 
 def with_loss(verdict: Verdict, lost: int, acknowledged: int, what: str) -> Verdict:

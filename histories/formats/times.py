@@ -28,7 +28,7 @@ from hearsay.histories.formats.codec import CodecError
 from hearsay.histories.formats.entry import Data, HistoryEntry
 from hearsay.histories.formats.syntax.timestamps import EXACT_KINDS, parse_time
 from hearsay.histories.op import FOREVER
-from hearsay.histories.text.formatting import describe_duration, format_count_phrase
+from hearsay.histories.text.formatting import describe_duration, format_count
 from hearsay.histories.time_units import TIME_UNITS, date_unit, guess_unit, to_nanos
 
 JITTER_MAX_NS: Final = 1_000_000
@@ -344,7 +344,7 @@ def _pair_by_times(entries: Sequence[HistoryEntry], times: Sequence[int]) -> lis
 
 
 def _describe_out_of_order(amounts_ns: Sequence[int]) -> str:
-    count = format_count_phrase(len(amounts_ns), "times")
+    count = format_count(len(amounts_ns), "time")
     return f"The file has {count} out of order, by up to {describe_duration(max(amounts_ns))}"
 
 

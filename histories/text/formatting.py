@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import re
 from collections.abc import Iterable, Sequence
 from typing import Final
 
@@ -10,8 +9,6 @@ from hearsay.base.units import SECOND
 
 _UNITS: Final = ((SECOND, "s"), (1_000_000, "ms"), (1_000, "µs"))
 _NAMES_MAX: Final = 9
-_PLURAL_ENDING: Final = re.compile(r"(ies|(?<=o)es|s)\b")
-_SINGULAR_CLAUSES: Final = {" that are ": " that is ", " that were ": " that was "}
 
 
 def join_names(names: Sequence[str]) -> str:
@@ -49,22 +46,6 @@ def format_count(number: int, noun: str) -> str:
         return f"1 {noun}"
     plural = noun[:-1] + "ies" if noun.endswith("y") and noun[-2] not in "aeiou" else noun + "s"
     return f"{number:,} {plural}"
-
-
-def format_count_phrase(number: int, plural: str) -> str:
-    """Return ``number`` followed by the phrase ``plural``, made singular if the number is 1.
-
-    For example, 1 and "reads that were stale" give "1 read that was stale".
-    """
-    ending = _PLURAL_ENDING.search(plural)
-    if number != 1 or ending is None:
-        return f"{number:,} {plural}"
-    noun = plural[: ending.start()] + ("y" if ending[0] == "ies" else "")
-    rest = plural[ending.end() :]
-    for clause, singular in _SINGULAR_CLAUSES.items():
-        if rest.startswith(clause):
-            rest = singular + rest.removeprefix(clause)
-    return f"1 {noun}{rest}"
 
 
 def format_times(times: int) -> str:

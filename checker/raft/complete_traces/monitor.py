@@ -154,7 +154,7 @@ class RaftMonitor:
             return Inconclusive(Cause.NOTHING_TO_CHECK, "nothing was ever committed")
 
         return violations.valid_verdict(
-            Observations(used=self._event_count, what="node events"),
+            Observations(used=self._event_count, what="node events", noun="event"),
             f"{format_count(self._event_count, 'node event')};"
             f" {format_count(len(self._nodes), 'node')},"
             f" {format_count(cluster.committed.index, 'entry')} committed,"

@@ -105,7 +105,7 @@ def record_partial_traces(
     )
     majority_records_appends = 2 * nodes_recording_appends > len(traces)
     ledger.finish(knows_all_terms=all_record_terms or majority_records_appends)
-    return Observations(used=count, what="node events")
+    return Observations(used=count, what="node events", noun="event")
 
 
 def _shows_step_downs(events: Sequence[PartialEvent]) -> bool:

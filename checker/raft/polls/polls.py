@@ -73,7 +73,9 @@ def record_polls(
     ledger.finish()
 
     return Observations(
-        used=sum(len(incarnation.polls) for incarnation in all_incarnations), what="polls"
+        used=sum(len(incarnation.polls) for incarnation in all_incarnations),
+        what="polls",
+        noun="poll",
     )
 
 

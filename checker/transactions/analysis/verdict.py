@@ -139,6 +139,7 @@ def _count_observations(columns: TxnColumns) -> Observations:
     return Observations(
         used=int(np.count_nonzero(counts)),
         what="reads that revealed state",
+        noun="read",
         allowed=((_UNWRITTEN_READS, unwritten_count),) if unwritten_count else (),
     )
 

@@ -164,4 +164,4 @@ def check_indexes(attempts: Mapping[int, Sequence[Attempt]]) -> Verdict | None:
         for index, ops in ops_by_index.items()
         if len(ops) > 1
     ]
-    return conclude(found, Observations(used=len(ops_by_index), what="indexes"))
+    return conclude(found, Observations(used=len(ops_by_index), what="indexes", noun="index"))

@@ -37,7 +37,9 @@ def check_audits(report: AuditReport) -> Verdict:
     if report.crash:
         return Inconclusive(Cause.CHECKER_CRASHED, report.crash)
     if (violation := report.violation) is None:
-        return conclude((), Observations(used=report.steps, what="steps of nodes and clients"))
+        return conclude(
+            (), Observations(used=report.steps, what="steps of nodes and clients", noun="step")
+        )
     anomaly = Anomaly(
         kind=violation.audit,
         severity=Severity.WRONG_STEP,

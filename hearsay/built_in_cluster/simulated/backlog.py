@@ -44,7 +44,7 @@ def check_backlog(traces: Mapping[str, Sequence[NodeEvent]], entries_max: int) -
                         uncommitted.popleft()
                 case _:
                     pass
-    observed = Observations(used=appended, what="entries appended by leaders")
+    observed = Observations(used=appended, what="entries appended by leaders", noun="entry")
     return conclude((), observed, f"longest uncommitted backlog: {peak}; limit: {entries_max}")
 
 

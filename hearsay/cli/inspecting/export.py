@@ -25,7 +25,7 @@ from hearsay.histories.cluster.event import JournalHeader
 from hearsay.histories.formats.parsed import Doubts
 from hearsay.histories.formats.tools.edn_export import export
 from hearsay.histories.history import History
-from hearsay.histories.text.formatting import format_count, format_count_phrase
+from hearsay.histories.text.formatting import format_count
 from hearsay.report.export.dot import dot
 from hearsay.report.export.perfetto import perfetto
 from hearsay.report.export.shiviz import shiviz
@@ -136,7 +136,7 @@ def _edn(source: LoadedHistory) -> Iterable[str]:
             " says that they came after those, so a check of the export may be stricter"
         )
     for reason, count in source.left_out:
-        print_error(f"note: the export leaves out {format_count_phrase(count, reason)}")
+        print_error(f"note: the export leaves out {reason} ({count:,})")
     if source.traces:
         print_error("note: the nodes' traces are not exported, nor violations that only they show")
     return lines

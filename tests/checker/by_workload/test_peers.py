@@ -151,8 +151,8 @@ def test_omission_is_reported_with_its_reason() -> None:
         ("plain reads outside a transaction", 1),
     )
     assert verdict.note == (
-        "1 snapshot; 2 accounts; left out: 1 read-write transaction, "
-        "1 plain read outside a transaction"
+        "1 snapshot; 2 accounts; left out: read-write transactions (1), "
+        "plain reads outside a transaction (1)"
     )
 
 

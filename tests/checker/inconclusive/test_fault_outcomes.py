@@ -66,7 +66,7 @@ def test_one_fault_that_took_effect_is_enough_and_the_note_counts() -> None:
     ]
     verdict = check_faults([JournalHeader(faults=(KILL, CUT)), *events])
     assert isinstance(verdict, Valid)
-    assert verdict.note == "1 fault took effect; left out: 1 fault without effect"
+    assert verdict.note == "1 fault took effect; left out: faults without effect (1)"
 
 
 def test_a_run_of_which_nobody_can_tell_has_proven_nothing() -> None:

@@ -166,13 +166,13 @@ def test_a_loss_needs_an_anomaly_and_a_possible_count(found: list[Anomaly], lost
     ("text", "used", "left_out"),
     [
         ("0: read x -> 1 [0, 1]\n0: read x: failed [2, 3]", 1, ""),
-        ("0: read x: failed [0, 1]", 0, "left out: 1 failed call"),
+        ("0: read x: failed [0, 1]", 0, "left out: failed calls (1)"),
         ("0: generate-id g -> 1 [0, 1]\n0: generate-id g -> 2 [2, 3]", 2, ""),
         ("0: generate-id g -> 1 [0, 1]\n0: write x 1 [2, 3]", 1, ""),
         (
             "0: generate-id g -> 1 [0, 1]",
             0,
-            "left out: 1 generated identifier with no other to compare with",
+            "left out: generated identifiers with no other to compare with (1)",
         ),
     ],
 )

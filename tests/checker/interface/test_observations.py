@@ -26,20 +26,20 @@ HISTORY = parse_history("""
     ],
 )
 def test_it_takes_two_answers_to_compare(compared: int, used: int, left_out: object) -> None:
-    tally = Tally("reads", allowed=Counter(stale=1, late=0))
+    tally = Tally("reads", "read", allowed=Counter(stale=1, late=0))
     tally.record_compared(compared)
     observed = tally.count_observations(parse_history("0: read x: failed [0, 1]"))
     assert (observed.used, observed.left_out, observed.allowed) == (used, left_out, (("stale", 1),))
 
 
 def test_a_snapshot_is_an_answered_call_that_only_reads() -> None:
-    tally = Tally("snapshots")
+    tally = Tally("snapshots", "snapshot")
     assert list(snapshots(HISTORY, tally)) == [(HISTORY.op(1), (("x", 1), ("y", 2)))]
     assert tally.left_out == {"read-write transactions": 1}
 
 
 def test_a_snapshot_with_two_values_for_a_key_is_left_out() -> None:
-    tally = Tally("snapshots")
+    tally = Tally("snapshots", "snapshot")
     assert values_by_key((("x", 1), ("y", 2), ("x", 1)), tally) == {"x": 1, "y": 2}
     assert values_by_key((("x", 1), ("x", True)), tally) is None
     assert tally.left_out == {"transactions that read two values from one key": 1}

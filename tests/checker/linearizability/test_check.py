@@ -186,8 +186,8 @@ def test_a_history_without_an_observation_proves_nothing_and_says_what_it_has() 
     verdict = check(parse_history(text), CasRegister())
     assert verdict == Inconclusive(
         Cause.NOTHING_TO_CHECK,
-        "there were no answers that revealed state (left out: 1 answer that revealed "
-        "nothing, 1 failed call, 1 call of unknown outcome; 1 key, 1 answered op"
+        "there were no answers that revealed state (left out: answers that revealed "
+        "nothing (1), failed calls (1), calls of unknown outcome (1); 1 key, 1 answered op"
         " (by near-linear algorithm))",
     )
 

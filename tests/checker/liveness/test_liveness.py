@@ -101,7 +101,7 @@ def test_a_run_that_ended_before_the_check_of_its_lag_was_interrupted() -> None:
 def test_a_valid_verdict_describes_the_final_state() -> None:
     verdict = check_liveness([replace(CAUGHT_UP, detail="n0 leads term 3")], {})
     assert isinstance(verdict, Valid)
-    assert verdict.note == "1 check of replication lag; n0 leads term 3"
+    assert verdict.note == "1 check; n0 leads term 3"
 
 
 def test_a_system_has_recovered_only_if_it_serves_and_its_nodes_have_caught_up() -> None:

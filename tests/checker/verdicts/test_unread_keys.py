@@ -35,7 +35,7 @@ def test_written_keys_without_a_final_read_are_counted(
     lines: list[str], final_from: int, unread: int
 ) -> None:
     history = replace(parse_history("\n".join(lines)), last_reads_from=Nanos(final_from))
-    note = "left out: 1 written key without a final read" if unread else ""
+    note = "left out: written keys without a final read (1)" if unread else ""
     verdict = with_unread_keys(valid(), history)
     assert isinstance(verdict, Valid)
     assert verdict.note == note

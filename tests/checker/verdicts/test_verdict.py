@@ -34,15 +34,17 @@ def test_a_valid_verdict_cannot_rest_on_nothing() -> None:
 
 
 def test_observations_decide_between_valid_and_unknown() -> None:
-    assert conclude((), READS, "1 key") == Valid(READS, "3 reads; 1 key; left out: 2 reads of nil")
+    assert conclude((), READS, "1 key") == Valid(
+        READS, "3 reads; 1 key; left out: reads of nil (2)"
+    )
     assert conclude((), NOTHING, "1 key") == Inconclusive(
         Cause.NOTHING_TO_CHECK,
-        "there were no reads (left out: 2 reads of nil; 1 key)",
+        "there were no reads (left out: reads of nil (2); 1 key)",
     )
 
 
 def test_anomaly_is_invalid_even_where_nothing_was_observed() -> None:
-    assert conclude([LOST], NOTHING) == Invalid((LOST,), "left out: 2 reads of nil")
+    assert conclude([LOST], NOTHING) == Invalid((LOST,), "left out: reads of nil (2)")
 
 
 def test_many_anomalies_of_a_kind_are_counted() -> None:
@@ -145,7 +147,7 @@ def test_a_combined_violation_keeps_the_first_loss_and_what_was_undecided() -> N
     ("observed", "guarantee", "holds"),
     [
         (
-            Observations(used=3, what="reads of x"),
+            Observations(used=3, what="reads of x", noun="read"),
             "none is {lost}",
             "none is lost (3 reads checked)",
         ),
@@ -171,7 +173,7 @@ def test_only_a_violation_counts_losses() -> None:
 
 
 def test_every_verdict_tells_what_was_left_out() -> None:
-    left_out, note = (("scans", 2),), "a; left out: 2 scans"
+    left_out, note = (("scans", 2),), "a; left out: scans (2)"
     observed = replace(READS, left_out=(*READS.left_out, *left_out))
     assert with_left_out(Valid(READS, "a"), left_out) == Valid(observed, note)
     assert with_left_out(Invalid((LOST,), "a"), left_out) == Invalid((LOST,), note)

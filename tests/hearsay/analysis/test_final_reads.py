@@ -121,7 +121,7 @@ def test_a_message_is_lost_if_a_consumer_of_its_log_gets_nothing_at_the_end(
 ) -> None:
     verdict = of_file(tmp_path, "kafka", *SENT, *then)
     assert loss_of(verdict) == ("1 of 2 acknowledged messages lost" if is_lost else None)
-    assert is_lost or "left out: 1 message sent but unread" in verdict_note(verdict)
+    assert is_lost or "left out: messages sent but unread (1)" in verdict_note(verdict)
 
 
 BLIND = "0: txn { write x 1 } [0, 1]\n1: txn { write x 2 } [2, 3]"
@@ -369,7 +369,7 @@ def test_the_verdict_counts_the_written_keys_that_were_not_read_at_the_end() -> 
     )
     verdict = checked(History(history.ops, (), Nanos(6)), "register")
     assert isinstance(verdict, Valid)
-    assert verdict.note.endswith("left out: 1 written key without a final read")
+    assert verdict.note.endswith("left out: written keys without a final read (1)")
 
 
 def test_an_export_marks_the_final_reads_so_that_none_covers_for_another(tmp_path: Path) -> None:

@@ -78,7 +78,7 @@ def test_what_was_left_out_is_reported_below_and_counted_once(tmp_path: Path) ->
     )
     assert str(hearsay.check(path, model="register", checkers=[is_quiet])).splitlines()[:2] == [
         "Valid: the history is linearizable (1 answer checked).",
-        "  left out: 1 value of the unknown field 'age'",
+        "  left out: values of the unknown field 'age' (1)",
     ]
 
 
@@ -98,9 +98,9 @@ PUT, TAKE = ("enqueue", "1", "1"), ("dequeue", "nil", "1")
 @pytest.mark.parametrize(
     ("workload", "text", "below"),
     [
-        ("broadcast", in_turn(ADD, MISS, SEE), ["  allowed: 1 stale element"]),
+        ("broadcast", in_turn(ADD, MISS, SEE), ["  allowed: stale elements (1)"]),
         ("broadcast", in_turn(ADD, SEE, SEE), []),
-        ("total-queue", in_turn(PUT, TAKE, TAKE), ["  allowed: 1 duplicated element"]),
+        ("total-queue", in_turn(PUT, TAKE, TAKE), ["  allowed: duplicated elements (1)"]),
         ("total-queue", in_turn(PUT, TAKE), []),
     ],
 )
@@ -119,7 +119,7 @@ def test_what_nobody_read_is_not_claimed_to_be_safe(tmp_path: Path) -> None:
     text = in_turn(ADD, SEE, ("add", "2", "2"))
     assert output_of(tmp_path, "check", "h.edn", text, "--workload broadcast")[:2] == [
         "Valid: no element was found lost or invented (1 element checked).",
-        "  left out: 1 element added after the last read began",
+        "  left out: elements added after the last read began (1)",
     ]
 
 

@@ -7,7 +7,6 @@ import pytest
 from hearsay.histories.text.formatting import (
     describe_duration,
     format_count,
-    format_count_phrase,
     format_times,
 )
 
@@ -37,20 +36,3 @@ def test_counts_agree_with_their_nouns() -> None:
 
 def test_how_often_something_happened_is_a_word_if_there_is_one() -> None:
     assert [format_times(times) for times in (0, 1, 2000)] == ["never", "once", "2,000 times"]
-
-
-@pytest.mark.parametrize(
-    ("plural", "singular"),
-    [
-        ("answers that revealed state", "answer that revealed state"),
-        ("polled messages", "polled message"),
-        ("entries read", "entry read"),
-        ("echoes", "echo"),
-        ("answers that are not whole", "answer that is not whole"),
-        ("elements of queues that were not drained", "element of queues that were not drained"),
-        ("without effect", "without effect"),
-    ],
-)
-def test_a_phrase_is_put_in_the_singular_for_one(plural: str, singular: str) -> None:
-    assert format_count_phrase(1, plural) == f"1 {singular}"
-    assert format_count_phrase(2_000, plural) == f"2,000 {plural}"

@@ -153,7 +153,7 @@ def test_edn_is_checked_as_the_run_was(store: Path, tmp_path: Path) -> None:
             "{:type :invoke :process 0 :f :write :value 1}"
             "{:type :ok :process 0 :f :write :value 1}"
             "{:type :invoke :process 0 :f :read} {:type :ok :process 0 :f :read :value nil}",
-            "leaves out 1 read that answered nil",
+            "leaves out reads that answered nil (1)",
         ),
     ],
     ids=["touching calls", "one process", "ignored read"],
