@@ -2,12 +2,17 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
+from typing import NamedTuple
 
+from hearsay.base.errors import BadInput
 from hearsay.base.units import Nanos
-from hearsay.histories.calls.call import StockCall
+from hearsay.histories.calls.call import Call, StockCall
+from hearsay.histories.calls.packed_calls import PackedCall, pack, unpack
+from hearsay.histories.calls.user_calls import CallRestorer
 from hearsay.histories.cluster.event import Event, Invoked
+from hearsay.histories.errors import UnsupportedValue
 from hearsay.workloads.generators.base import (
     PENDING,
     Completion,
@@ -25,7 +30,15 @@ class ScriptedCall:
 
     at_ns: Nanos
     worker: int
-    call: StockCall  # Scripts are stored, and only the built-in cluster follows them.
+    call: StockCall | PackedCall  # Scripts are stored.
+
+
+class _ReadyCall(NamedTuple):
+    """A ``ScriptedCall`` whose call can be given to a client."""
+
+    at_ns: Nanos
+    worker: int
+    call: Call
 
 
 @dataclass(frozen=True, slots=True)
@@ -37,9 +50,23 @@ class Scripted:
     wait for their worker to become free.
     """
 
-    calls: tuple[ScriptedCall, ...]
+    calls: tuple[_ReadyCall, ...]
     position: int = 0
-    overdue: tuple[ScriptedCall, ...] = ()
+    overdue: tuple[_ReadyCall, ...] = ()
+
+    @classmethod
+    def of(cls, script: Sequence[ScriptedCall], workload: object = None) -> Scripted:
+        """Return the generator of ``script``; users' calls get the classes that ``workload`` sees.
+
+        Raises:
+            BadInput: The class of a user's call is gone, or has other fields now.
+        """
+        restore = CallRestorer(workload).restore
+        try:
+            calls = [_ReadyCall(due.at_ns, due.worker, restore(unpack(due.call))) for due in script]
+        except UnsupportedValue as error:
+            raise BadInput(f"the recorded calls cannot be made again: {error}") from error
+        return cls(tuple(calls))
 
     def next(self, context: Context) -> tuple[Decision, Generator]:
         free = {process % context.concurrency: process for process in context.free}
@@ -72,10 +99,8 @@ def script_of(events: Iterable[Event], concurrency: int) -> tuple[ScriptedCall, 
 
     ``concurrency`` is the number of workers.
     """
-    calls: list[ScriptedCall] = []
-    for event in events:
-        if isinstance(event, Invoked):
-            assert isinstance(event.call, StockCall), event.call
-            worker = event.process % concurrency
-            calls.append(ScriptedCall(at_ns=event.time, worker=worker, call=event.call))
-    return tuple(calls)
+    return tuple(
+        ScriptedCall(at_ns=event.time, worker=event.process % concurrency, call=pack(event.call))
+        for event in events
+        if isinstance(event, Invoked)
+    )

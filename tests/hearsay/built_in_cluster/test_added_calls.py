@@ -6,7 +6,9 @@ import shutil
 from pathlib import Path
 
 import pytest
+from msgspec.structs import replace
 
+from hearsay import read_regression
 from hearsay.base.units import Nanos
 from hearsay.built_in_cluster.adapter.requests import outcome_of
 from hearsay.built_in_cluster.diagnosis.routes import writes_of
@@ -77,3 +79,18 @@ def test_the_run_is_shown_exported_and_replayed(project: Path) -> None:
         assert "swap-pairs" in exported.stdout, exported
     assert hearsay_here("export", "--to", "shiviz", cwd=project).returncode == 0
     assert "is identical" in hearsay_here("replay", cwd=project).stdout
+
+
+@pytest.mark.deep
+def test_the_run_is_shrunk_to_a_test_that_works_in_another_checkout(project: Path) -> None:
+    shrunk = hearsay_here("shrink", "--runs", "12", "--budget", "4s", cwd=project)
+    assert (shrunk.returncode, "swap-pairs" in shrunk.stdout) == (1, True), shrunk
+    checkout = project.with_name("checkout")
+    (checkout / "tests").mkdir(parents=True)
+    shutil.copy(project / "runs/latest/shrunk.json", checkout / "tests")
+    assert "is identical" in hearsay_here("replay", cwd=project).stdout
+
+    shutil.move(project / "pairs.py", checkout)
+    regression = replace(read_regression(checkout / "tests/shrunk.json"), seeds=1)
+    assert regression.fails()
+    regression.assert_fixed(checkout / "runs")

@@ -52,6 +52,7 @@ from hearsay.checker.verdicts.causes import RULES, Cause, Tolerance
 from hearsay.checker.verdicts.signature import Signature, by_signature
 from hearsay.checker.verdicts.verdict import Inconclusive, Invalid, Valid, Verdict
 from hearsay.histories.calls.call import ABORT_KEY, Call, Ok, Release, function_of, key_of
+from hearsay.histories.calls.packed_calls import unpack
 from hearsay.histories.cluster.event import FaultBegan
 from hearsay.histories.final_reads import steps_of
 from hearsay.histories.history import History
@@ -60,6 +61,7 @@ from hearsay.nemesis.schedules.schedule import TIME_MAX_NS, Schedule, TimedFault
 from hearsay.options.options import RunOptions
 from hearsay.shrinking.reproduction import runs_needed
 from hearsay.shrinking.search import TrialCounts
+from hearsay.store.project import repository_root
 from hearsay.store.record import Script
 from hearsay.store.store import RunStore
 from hearsay.system_under_test.gossip_raft.simulation.cluster import ClusterOptions
@@ -159,7 +161,7 @@ class Regression(Struct, frozen=True, kw_only=True):
         vacuous_replays = 0
         # Some replay must serve each of these functions, and show each of these hits.
         # A function is the name of a call, such as "read"; a hit is one of ``leader_hits``.
-        unserved = _functions(step.call for step in self.calls if _must_succeed(step.call))
+        unserved = _functions(filter(_must_succeed, (unpack(step.call) for step in self.calls)))
         missed = set(self.leader_hits)
         for plan in map(without_bug, self.replays()):
             simulated = simulate(plan)
@@ -324,6 +326,11 @@ def encode(regression: Regression) -> bytes:
 
 def write_regression(path: Path, regression: Regression) -> None:
     """Write the file; raise ``EnvironmentFailure`` if that fails."""
+    # The test is committed, and then runs in other checkouts.  So it names a user's workload by
+    # its path within the project.
+    if import_path := regression.options.workload_place:
+        project = repository_root() or Path.cwd()
+        regression = _with_workload(regression, import_path.removeprefix(f"{project}/"))
     with wrap_os_errors(path):
         path.parent.mkdir(parents=True, exist_ok=True)
         path.write_bytes(encode(regression))
@@ -339,7 +346,19 @@ def read_regression(path: Path) -> Regression:
     Raises:
         BadInput: The file is missing, malformed or of an unknown version.
     """
-    return read_document(path, formats.REGRESSION, Regression)
+    regression = read_document(path, formats.REGRESSION, Regression)
+
+    # A user's workload lies in a project around this file or, failing that, around the user.
+    file, _, name = (regression.options.workload_place or "").rpartition(":")
+    if file.endswith(".py"):
+        for folder in (*Path(path).resolve().parents, repository_root() or Path.cwd()):
+            if (folder / file).is_file():
+                return _with_workload(regression, f"{folder / file}:{name}")
+    return regression
+
+
+def _with_workload(regression: Regression, import_path: str) -> Regression:
+    return replace(regression, options=replace(regression.options, workload_place=import_path))
 
 
 def pytest_file(regression: Regression, json_name: str, failure: Iterable[str] = ()) -> str:

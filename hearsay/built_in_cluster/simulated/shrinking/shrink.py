@@ -38,6 +38,7 @@ from hearsay.checker.verdicts.severity import Severity
 from hearsay.checker.verdicts.signature import Signature, by_signature
 from hearsay.checker.verdicts.verdict import Invalid, Verdict, by_importance
 from hearsay.histories.calls.call import simpler_calls
+from hearsay.histories.calls.packed_calls import PackedCall, unpack
 from hearsay.histories.cluster.event import FaultBegan
 from hearsay.histories.history import History
 from hearsay.histories.text.notation import describe_call
@@ -458,6 +459,8 @@ class Shrinker:
         def variants(plan: SimulatedPlan) -> Iterator[SimulatedPlan]:
             calls = simpler.calls_of(plan)
             for index, scripted in enumerate(calls):
+                if isinstance(scripted.call, PackedCall):
+                    continue  # Only the user knows what the fields of their call mean.
                 for call in simpler_calls(scripted.call):
                     changed = dataclasses.replace(scripted, call=call)
                     yield simpler.with_calls(plan, (*calls[:index], changed, *calls[index + 1 :]))
@@ -528,7 +531,8 @@ def describe_steps(plan: SimulatedPlan, history: History) -> tuple[str, ...]:
         calls = (call for call in simpler.calls_of(plan) if call.worker == worker)
         ops = (op for op in history.ops if op.process % workers == worker)
         for call, op in zip(calls, ops, strict=False):  # Final reads follow, and are no steps.
-            lines.append((call.at_ns, f"process {op.process}: {describe_call(call.call)}"))
+            text = describe_call(unpack(call.call))
+            lines.append((call.at_ns, f"process {op.process}: {text}"))
     lines.sort(key=lambda line: line[0])
     return tuple(f"{_seconds(time_ns)} s  {what}" for time_ns, what in lines)
 

@@ -17,6 +17,7 @@ from hearsay.base import names
 from hearsay.base.units import MS, SECOND, Nanos
 from hearsay.built_in_cluster.simulated.plan import SimulatedPlan
 from hearsay.histories.calls.call import Txn
+from hearsay.histories.calls.packed_calls import PackedCall
 from hearsay.nemesis.faults.fault import (
     kind_of,
 )
@@ -291,6 +292,8 @@ def normalize_names(plan: SimulatedPlan) -> SimulatedPlan:
     """Rename keys to k0, k1 ... and integer values to 1, 2 ... in the order of their first use."""
     if script_of(plan).final_reads:
         return plan  # Generated final reads would still use the old keys.
+    if any(isinstance(step.call, PackedCall) for step in calls_of(plan)):
+        return plan  # Any field of a user's call may name a key, or a value of another call.
     keys: dict[str, str] = {}
     values: dict[int, int] = {}
 
