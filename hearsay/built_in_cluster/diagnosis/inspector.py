@@ -36,6 +36,8 @@ from hearsay.checker.verdicts.causes import Cause
 from hearsay.checker.verdicts.diagnosis import Diagnosis
 from hearsay.checker.verdicts.verdict import Anomaly, Inconclusive, Verdict
 from hearsay.histories.cluster.trace import NodeEvent
+from hearsay.histories.history import History
+from hearsay.histories.op import replace_fields
 from hearsay.store.store import RunDirectory
 
 CAPTURED_REMARK: Final = (
@@ -86,7 +88,7 @@ class RaftInspector(Inspector):
             return self._inferred_messages(moments)
         try:
             rerun, captured = capture(read_plan(self._run), moments)
-            is_same_run = rerun.history() == self.history
+            is_same_run = _is_repeated_in(self.history, rerun.history())
         # The run may have a setting, a fault or a planted bug that the simulator has since lost.
         except Exception as error:  # noqa: BLE001
             return self._inferred_instead(moments, f"cannot make this run ({error})")
@@ -148,3 +150,10 @@ class RaftInspector(Inspector):
     def _diagnoser(self) -> TraceDiagnoser:
         attempts = self._captured_attempts or self._logged_attempts
         return TraceDiagnoser(self.history, self.traces(), self._writes, attempts)
+
+
+def _is_repeated_in(stored: History, rerun: History) -> bool:
+    """Return whether both are the same run; one from an earlier release names no nodes."""
+    if not any(op.node for op in stored.ops):
+        rerun = replace(rerun, ops=tuple(replace_fields(op, node="") for op in rerun.ops))
+    return rerun == stored

@@ -185,9 +185,7 @@ class SimulatedExecutor:
     def _write_event(self, event: Event) -> None:
         # Only the journal gets the node that answered.  The driver goes by the node that a process
         # contacts, so that its choices do not depend on redirects.
-        # After a quiet period, a check demands a final read at each node that the journal names,
-        # although a former leader answers none.  So such a run names no node.
-        if type(event) is Completed and not self._workload.quiet_s:
+        if type(event) is Completed:
             node = self._answering_nodes.pop(event.process, "")
             event = msgspec.structs.replace(event, node=node)
         self.events.append(event)

@@ -5,12 +5,18 @@ from __future__ import annotations
 from dataclasses import dataclass
 
 import pytest
+from msgspec import UNSET, UnsetType
 
+from hearsay.analysis.checks import Evidence
 from hearsay.built_in_cluster.adapter.session_client import SessionClient
 from hearsay.built_in_cluster.simulated.plan import SimulatedPlan
 from hearsay.built_in_cluster.simulated.run import simulate
 from hearsay.histories.calls.call import Ok, Write
+from hearsay.histories.cluster.event import JournalHeader
 from hearsay.histories.cluster.trace import RoleChanged
+from hearsay.histories.history import History
+from hearsay.histories.op import replace_fields
+from hearsay.histories.text.notation_parser import parse_history
 from hearsay.nemesis.schedules.schedule import Schedule, heal_at
 from hearsay.options.options import RunOptions
 from hearsay.system_under_test.gossip_raft.core.client_session import (
@@ -67,3 +73,16 @@ def test_a_simulated_run_names_the_leader_whichever_node_was_contacted(*, forwar
     assert {op.process % 3 for op in answered} == {0, 1, 2}
     assert {op.node for op in answered if not op.call.read_only} == {leader}
     assert all(op.node for op in answered)
+
+
+@pytest.mark.parametrize(
+    ("live_nodes", "node"), [(3, "n1"), (UNSET, "")], ids=["live", "simulated"]
+)
+def test_checks_get_the_nodes_only_if_the_journal_says_which_were_asked(
+    live_nodes: int | UnsetType, node: str
+) -> None:
+    history = History.of(
+        replace_fields(op, node="n1") for op in parse_history("0: write x 1 [0, 1]")
+    )
+    header = JournalHeader(workload="register", live_nodes=live_nodes)
+    assert Evidence(history=history, events=[header]).checked_history.ops[0].node == node
