@@ -11,7 +11,9 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass, replace
+from typing import NamedTuple
 
+from hearsay.base.contrast import contrast
 from hearsay.checker.raft.violations import Invariant, Violations, Witness, describe_nodes
 from hearsay.checker.verdicts.log_diff import (
     CONTEXT_ENTRIES,
@@ -62,6 +64,26 @@ class _LeaderLog:
     witness: Witness
 
 
+class _Result(NamedTuple):
+    """What came of an entry that a node applied; ``text`` is "" if it has only given a digest."""
+
+    digest: int | str
+    text: str
+    witness: Witness
+
+
+def _describe_results(first: _Result, second: _Result) -> str:
+    """Return both results, to end a sentence; "" if only their digests are known."""
+    if not (first.text and second.text):
+        return ""
+    if first.text == second.text:  # A trace has only the ends of a long result.
+        return ", which differ in a part that the traces do not record"
+    one, other = contrast(first.text, second.text)
+    if first.witness.node == second.witness.node:
+        return f": first {one}, and then {other}"
+    return f": {one} on {first.witness.node}, but {other} on {second.witness.node}"
+
+
 class Ledger:
     """The facts from one source, and the checks between them.
 
@@ -90,8 +112,8 @@ class Ledger:
         """For each term, the last of its entries that was committed, in that term or a later."""
         self._leader_logs: list[_LeaderLog] = []
         self._applied: dict[int, KnownEntry] = {}
-        self._results: dict[tuple[object, ...], tuple[int | str, Witness]] = {}
-        """The first digest that was seen of the result of each applied entry."""
+        self._results: dict[tuple[object, ...], _Result] = {}
+        """The first result that was seen of each applied entry."""
         self._states: dict[int, tuple[int | str, Witness]] = {}
         """The first digest that was seen of the state at each applied index."""
 
@@ -135,8 +157,11 @@ class Ledger:
         """
         self._leader_logs.append(_LeaderLog(term, last, witness))
 
-    def record_apply(self, entry: KnownEntry, result: int | str | None) -> None:
-        """Record that a node applied ``entry``; ``result`` is a digest of what came of it."""
+    def record_apply(self, entry: KnownEntry, result: int | str | None, text: str = "") -> None:
+        """Record that a node applied ``entry``.
+
+        ``result`` is a digest of what came of it, and ``text`` describes that, if the node did.
+        """
         witness = entry.witness
         if entry.index in self._applied and (entry.term, entry.digest) != (None, None):
             self.violations.checked.add(Invariant.STATE_MACHINE_SAFETY)
@@ -157,12 +182,16 @@ class Ledger:
         key = (entry.index,) if other is None else (entry.index, entry.term, entry.digest)
         if key in self._results:
             self.violations.checked.add(Invariant.DETERMINISM)
-        known, first = self._results.setdefault(key, (result, witness))
-        if known != result:
+        own = _Result(result, text, witness)
+        first = self._results.setdefault(key, own)
+        if first.digest != own.digest:
+            commands = self.commands.get(entry.digest)
+            what = f"{entry} ({commands})" if commands else entry
             self.violations.report(
                 Invariant.DETERMINISM,
-                f"{describe_nodes(first, witness)} applied the same {entry} with different results",
-                first,
+                f"{describe_nodes(first.witness, witness)} applied the same {what} with different"
+                f" results{_describe_results(first, own)}",
+                first.witness,
                 witness,
             )
 

@@ -7,6 +7,7 @@ from dataclasses import dataclass, replace
 from enum import Enum
 from typing import Final, Protocol
 
+from hearsay.base.contrast import contrast
 from hearsay.checker.verdicts.log_diff import LogDiff
 from hearsay.checker.verdicts.proofs import NodeEvents, TwoLogs
 from hearsay.checker.verdicts.severity import Severity
@@ -149,11 +150,11 @@ class TraceRef:
     def difference_from(self, other: TraceRef) -> str:
         """Return the fields in which two appended entries differ, to end a sentence; else ""."""
         own, others = _entry_fields(self.event), _entry_fields(other.event)
-        differences = [
-            f"{name} {value} on {self.node}, but {others[name]} on {other.node}"
-            for name, value in own.items()
-            if others.get(name, value) != value
-        ]
+        differences = []
+        for name, value in own.items():
+            if others.get(name, value) != value:
+                here, there = contrast(value, others[name])
+                differences.append(f"{name} {here} on {self.node}, but {there} on {other.node}")
         return f": {'; '.join(differences)}" if differences else ""
 
 
@@ -167,6 +168,8 @@ def _entry_fields(event: NodeEvent) -> dict[str, str]:
 
 def _describe_digests(event: NodeEvent) -> str:
     """Return the digests of ``event`` that are not empty, each after a comma."""
+    if isinstance(event, Applied) and event.results:  # The result says more than its digest.
+        return f", digest {event.digest:016x}, result {event.results}"
     return "".join(
         f", {name.replace('_', ' ')} {getattr(event, name):016x}"
         for name in event.__struct_fields__

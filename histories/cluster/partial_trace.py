@@ -71,6 +71,7 @@ class PartialEvent(Struct, frozen=True, kw_only=True, omit_defaults=True):
     sequence: int | None = None
     session: str | None = None
     commands: str | None = None
+    results: str | None = None
     recovering: bool | None = None
     answered: bool | None = None
     learned_from: str | None = None

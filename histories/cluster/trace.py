@@ -151,12 +151,15 @@ class Applied(TraceEvent, frozen=True, tag="applied"):
     """The node applied the committed entry ``index`` of ``term`` to its state.
 
     ``digest`` is as in ``Appended``; ``result_digest`` is a digest of the result or the new state.
+    ``results`` describes the result for people, or is "" if the node does not record it.  No check
+    relies on it.
     """
 
     index: int
     term: int
     digest: int
     result_digest: int
+    results: str = ""
 
 
 class Answered(TraceEvent, frozen=True, tag="answered"):

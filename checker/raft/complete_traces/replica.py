@@ -453,7 +453,7 @@ class ReplicaMonitor:
 
     def record_apply(self, event: Applied, ref: TraceRef) -> None:
         entry = KnownEntry(event.index, event.term, event.digest, ref)
-        self._cluster.ledger.record_apply(entry, event.result_digest)
+        self._cluster.ledger.record_apply(entry, event.result_digest, event.results)
         if event.index != self._applied + 1:
             self._report(
                 Invariant.STATE_MACHINE_SAFETY,

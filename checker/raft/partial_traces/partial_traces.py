@@ -636,7 +636,9 @@ class _NodeMonitor:
         self._applied_peak = self._raised_peak(
             self._applied_peak, entry, Invariant.STATE_MACHINE_SAFETY, "applying entry"
         )
-        self._ledger.record_apply(entry, _normalize_digest(event.result_digest))
+        self._ledger.record_apply(
+            entry, _normalize_digest(event.result_digest), event.results or ""
+        )
         if entry.term is not None:
             self._votes.record_binding_term(entry.term, entry.witness)
 

@@ -5,7 +5,7 @@ The format is stable. A log position is printed as ``term/index``.
 
 from __future__ import annotations
 
-from typing import assert_never
+from typing import Final, assert_never
 
 from hearsay.system_under_test.gossip_raft.core.messages import (
     AckEntries,
@@ -57,6 +57,9 @@ from hearsay.system_under_test.gossip_raft.core.types import (
     Txn,
     Value,
 )
+
+TRACED_CHARACTERS_MAX: Final = 160
+"""The trace has about this many characters of the commands of an entry, and of their results."""
 
 
 def position(p: Position) -> str:
@@ -111,6 +114,28 @@ def result(r: Result) -> str:
             return f"refused ({reason})"
         case _:
             assert_never(r)
+
+
+def traced_results(results: tuple[Result, ...]) -> str:
+    """Describe the results of an entry for the trace; of a long text, only both ends."""
+    text = " + ".join(map(_traced_result, results)) or "nothing"
+    if len(text) <= TRACED_CHARACTERS_MAX:
+        return text
+    # A list grows at its end, so that is where two long results are likeliest to differ.
+    half = TRACED_CHARACTERS_MAX // 2
+    return f"{text[:half]}...{text[-half:]}"
+
+
+def _traced_result(r: Result) -> str:
+    if isinstance(r, Refused) or not r.values:
+        return result(r)
+    return " | ".join(value(_ends_of(v)) for v in r.values)
+
+
+def _ends_of(v: Value) -> Value:
+    """Save time on a long list: leave out the elements that ``traced_results`` would cut anyway."""
+    count = TRACED_CHARACTERS_MAX // 2
+    return (*v[:count], *v[-count:]) if isinstance(v, tuple) and len(v) > 2 * count else v
 
 
 def entry(e: Entry) -> str:

@@ -239,7 +239,7 @@ class Script:
             )
         )
 
-    def apply(self, index: int | None = None, *, result: int | None = None) -> None:
+    def apply(self, index: int | None = None, *, result: int | None = None, text: str = "") -> None:
         index = self.applied + 1 if index is None else index
         self.applied = index
         term, digest = self.log[index - 1]
@@ -250,6 +250,7 @@ class Script:
                 term=term,
                 digest=digest,
                 result_digest=digest + 7 if result is None else result,
+                results=text,
             )
         )
 

@@ -322,6 +322,30 @@ def test_a_different_result_of_one_entry_is_found() -> None:
     assert "entry 4 of term 1" in found(verdict, "state-machine determinism").explanation
 
 
+@pytest.mark.parametrize(
+    ("first", "second", "ending"),
+    [
+        ("4", "104", ": 4 on n0, but 104 on n1"),
+        ("[1 2...9]", "[1 2...9]", ", which differ in a part that the traces do not record"),
+        ("", "104", ""),
+    ],
+)
+def test_different_results_are_shown_with_their_command(
+    first: str, second: str, ending: str
+) -> None:
+    n0, n1, n2 = healthy()
+    n0.append(1, commands="swap k 5")
+    for node, result, text in ((n0, 1, first), (n1, 2, second)):
+        node.copy(n0)
+        node.persist()
+        node.commit_to(4)
+        node.apply(result=result, text=text)
+    anomaly = found(run_check(n0, n1, n2), "state-machine determinism")
+    assert anomaly.explanation == (
+        f"n0 and n1 applied the same entry 4 of term 1 (swap k 5) with different results{ending}"
+    )
+
+
 def test_a_restarted_node_applies_its_log_again() -> None:
     n0, n1, n2 = healthy()
     n2.boot(commit=2)

@@ -45,6 +45,11 @@ UNSEEN: Final[Mapping[str, Lie[Any]]] = {
         "The description is for people. Checks compare digests.",
         lambda e, _: replace(e, session="p99", commands="nothing"),
     ),
+    "a result is described wrongly": Lie(
+        Applied,
+        "The description is for people. Checks compare digests.",
+        lambda e, _: replace(e, results="42"),
+    ),
     "a leader commits an entry early, before a majority has it": Lie(
         Persisted,
         "Traces do not order events across nodes. A majority got it later in the same term.",
