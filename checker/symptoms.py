@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from bisect import bisect_right
 from collections import defaultdict
-from collections.abc import Hashable, Iterable, Iterator, Sequence
+from collections.abc import Callable, Hashable, Iterable, Iterator, Sequence
 from functools import partial
 from heapq import nsmallest
 from itertools import accumulate, chain
@@ -16,6 +16,7 @@ from typing import Any, Final, NamedTuple, TypeAlias
 
 from hearsay.checker.interface.model import Model, ValueModel
 from hearsay.checker.models.register import CasRegister
+from hearsay.checker.models.versioned_register import VersionedRegister, VersionedValues
 from hearsay.histories.calls.call import (
     Add,
     Append,
@@ -81,11 +82,11 @@ class MissedWrites:
         self._crashes = [
             fault for fault in history.effective_faults if effects_of(fault.kind) & crash_effects
         ]
-        misses_in = (
-            partial(_register_misses, model=model)
-            if isinstance(model, CasRegister)
-            else _collection_misses
-        )
+        misses_in: Callable[[str, Sequence[Op]], Iterable[MissedWrite]] = _collection_misses
+        if isinstance(model, CasRegister):
+            misses_in = partial(_register_misses, model=model)
+        elif isinstance(model, VersionedRegister):
+            misses_in = partial(_register_misses, model=VersionedValues())
         self._misses: list[MissedWrite] = []
         for miss in chain.from_iterable(misses_in(key, part.ops) for key, part in parts):
             self._misses.append(miss)

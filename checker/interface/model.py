@@ -14,6 +14,7 @@ from typing import (
     runtime_checkable,
 )
 
+from hearsay.base.contrast import contrast
 from hearsay.base.user_errors import UserCodeFailed
 from hearsay.histories.calls.call import Call, Ok, Txn
 from hearsay.histories.calls.values import FrozenDict, freeze, value_key
@@ -24,6 +25,9 @@ from hearsay.histories.text.notation import describe_value
 
 _CONVERSIONS: Final = ((dict, FrozenDict), (frozenset, tuple), (set, tuple), (list, tuple))
 """The pairs (type of a model's state, type of a JSON value) that ``state_from`` converts."""
+
+ANSWER_CHARS_MAX: Final = 200
+"""A longer answer or state is not shown whole in the reason why an answer is impossible."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -195,11 +199,15 @@ def compare_answer(answer: object, call: Call, outcome: Ok | None) -> Inconsiste
     if value_key(got) == value_key(expected):
         return None
 
-    message = f"the model would answer {abridge(expected)}"
+    printed = abridge(expected)
+    message = f"the model would answer {printed}"
     is_long = isinstance(expected, tuple | frozenset) and len(expected) > UNABRIDGED_MAX
     if is_long and isinstance(got, tuple | frozenset):
         return Inconsistent(f"{message}, but this answer {describe_difference(got, expected)}")
-    return Inconsistent(message, answer=abridge(expected))
+    if len(printed) > ANSWER_CHARS_MAX:
+        wanted, given = contrast(describe_value(expected), describe_value(got))
+        return Inconsistent(f"the model would answer {wanted}, but the answer was {given}")
+    return Inconsistent(message, answer=printed)
 
 
 class ValueModel(Protocol):

@@ -17,6 +17,7 @@ from typing import Final, NamedTuple, TypeAlias
 
 from msgspec import Struct
 
+from hearsay.base.contrast import contrast
 from hearsay.checker.interface.observations import being_final, elements_of, identities_of
 from hearsay.checker.symptoms import IMPOSSIBLE, LOST_WRITE
 from hearsay.checker.verdicts.anomaly_times import visible_at
@@ -45,7 +46,6 @@ from hearsay.histories.calls.values import fast_value_key, strict_equal
 from hearsay.histories.final_reads import full_key, steps_of
 from hearsay.histories.history import History
 from hearsay.histories.op import Op, precedes
-from hearsay.histories.text.abridging import abridge
 from hearsay.histories.text.notation import describe_key, describe_value, time_formatter_for
 
 LASTING_LOSS: Final = "lasting-loss"
@@ -148,11 +148,10 @@ class Miss(NamedTuple):
         write, read = self.write.op, self.read.op
         key = describe_key(self.write.key)
         key = f"key {key}" if key.isdecimal() else key  # A number would look like a value.
-        value = describe_value(self.write.value)
         confirming_op = self.witness or write
         clock = time_formatter_for((confirming_op, read))
         reader = "the same process" if read.process == write.process else read.who
-        verb, seen = self._verb_and_answer()
+        verb, value, seen = self._phrases()
 
         how = "which was acknowledged"
         if self.witness is not None:
@@ -172,16 +171,17 @@ class Miss(NamedTuple):
             ),
         )
 
-    def _verb_and_answer(self) -> tuple[str, str]:
-        """Return the verb for the write, and a phrase for what the read returned instead."""
-        call = self.write.op.call
+    def _phrases(self) -> tuple[str, str, str]:
+        """Return the verb for the write, its value, and what the read returned instead."""
+        call, value = self.write.op.call, describe_value(self.write.value)
         if isinstance(call, Increment):
-            return "added", f"only {describe_value(self.read.value)}"
+            return "added", value, f"only {describe_value(self.read.value)}"
         if not self.write.is_element:
-            return "wrote", f"the older value {abridge(self.read.value)}"
+            value, older = contrast(value, describe_value(self.read.value))
+            return "wrote", value, f"the older value {older}"
         if isinstance(call, Add):
-            return "added", f"a set without {describe_value(self.write.value)}"
-        return "appended", f"a list without {describe_value(self.write.value)}"
+            return "added", value, f"a set without {value}"
+        return "appended", value, f"a list without {value}"
 
     def final_anomaly(self) -> Anomaly:
         """Describe a miss that is wrong only because its read is a final one."""
@@ -234,6 +234,11 @@ def _clearer_proof(
         return _proof_of_loss(history, lost, in_real_time=in_real_time)
     if in_real_time and shape in _REPLACED_BY_ANY_MISS:
         return _proof_of_miss(history, headline.severity)
+    if in_real_time and headline.symptom.startswith(IMPOSSIBLE):
+        # A model of several registers can only call an old value impossible, however short its
+        # proof is.  A miss by the same read says what has happened.
+        miss = _proof_of_miss(history, headline.severity)
+        return miss if miss is not None and miss.culprit == headline.culprit else None
     return None
 
 

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Hashable
 from typing import TypeAlias
 
+from hearsay.base.contrast import contrast
 from hearsay.checker.interface.errors import UnknownCall
 from hearsay.checker.interface.model import Inconsistent, Model
 from hearsay.histories.calls.call import (
@@ -103,5 +104,5 @@ class CasRegister(Model[RegisterState]):
 
 
 def _mismatch(state: RegisterState, verb: str, value: Value) -> Inconsistent:
-    held = describe_value(value_from_key(state))
-    return Inconsistent(f"the register held {held}, but {verb} {describe_value(value)}")
+    held, answer = contrast(describe_value(value_from_key(state)), describe_value(value))
+    return Inconsistent(f"the register held {held}, but {verb} {answer}")

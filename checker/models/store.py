@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Hashable, Iterable
 from typing import TypeAlias, assert_never
 
+from hearsay.base.contrast import contrast
 from hearsay.checker.interface.errors import UnknownCall
 from hearsay.checker.interface.model import Inconsistent, Model
 from hearsay.histories.calls.call import (
@@ -60,9 +61,9 @@ class KeyValueStore(Model[StoreState]):
                     if answer == () and current == _ABSENT:
                         continue  # An absent key may also be read as an empty list.
                     if value_key(answer) != current:
+                        was, read = contrast(describe_value_key(current), describe_value(answer))
                         return Inconsistent(
-                            f"{describe_key(micro.key)} held {describe_value_key(current)}, "
-                            f"but the transaction read {describe_value(answer)}"
+                            f"{describe_key(micro.key)} held {was}, but the transaction read {read}"
                         )
                 case Write(value=value):
                     held[micro.key] = value_key(value)

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from hearsay.base.contrast import contrast
 from hearsay.checker.interface.errors import UnknownCall
 from hearsay.checker.interface.model import Inconsistent, Model
 from hearsay.histories.calls.call import (
@@ -48,13 +49,12 @@ class Text(Model[str]):
             case Read():
                 if outcome is None or text_of(outcome) == state:
                     return state
-                answer = describe_value(outcome.values[0])
-                was = describe_value(state)
+                was, answer = contrast(describe_value(state), describe_value(outcome.values[0]))
                 return Inconsistent(f"the text was {was}, but the read answered {answer}")
             case CompareAndSet(expected=expected, replacement=str() as text):
                 swapped = state == (expected or "")
                 if outcome is not None and not _cas_answer_fits(state, outcome, swapped=swapped):
-                    was, answer = describe_value(state), describe_value(outcome.values[0])
+                    was, answer = contrast(describe_value(state), describe_value(outcome.values[0]))
                     return Inconsistent(f"the text was {was}, but the call found {answer}")
                 return text if swapped else state
             case _:

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Hashable
 from typing import TypeAlias
 
+from hearsay.base.contrast import contrast
 from hearsay.checker.interface.errors import UnknownCall
 from hearsay.checker.interface.model import Inconsistent, Model
 from hearsay.checker.interface.observations import elements_of
@@ -53,11 +54,19 @@ class VersionedRegister(Model[VersionedState]):
             case Read():
                 if outcome is None or _state_read(outcome) == state:
                     return state
-                answer = describe_value(outcome.values[0])
-                held = self.describe(state)
+                held, answer = self._describe_mismatch(state, outcome)
                 return Inconsistent(f"the key held {held}, but the read answered {answer}")
             case _:
                 raise UnknownCall(self.name, call)
+
+    def _describe_mismatch(self, state: VersionedState, read: Ok) -> tuple[str, str]:
+        """Describe ``state`` and the answer; of two long values, only where they differ."""
+        held, answer = self.describe(state), describe_value(read.values[0])
+        seen = _state_read(read)
+        if seen is None or not (state[1] and seen[1]):
+            return held, answer
+        value, other = contrast(*(describe_value(value_from_key(key)) for key, _ in (state, seen)))
+        return f"{value}, version {state[1]}", f"[{other}, {seen[1]}]"
 
     def observes_only(self, call: Call, outcome: Ok | None) -> bool:
         match call:
@@ -75,7 +84,25 @@ class VersionedRegister(Model[VersionedState]):
         )
 
 
-def _state_read(outcome: Ok) -> Hashable:
+class VersionedValues:
+    """The states that the calls of a ``VersionedRegister`` write and see, as in a ``ValueModel``.
+
+    This is only for explanations.  The model itself is none, because a put also needs a version.
+    """
+
+    independent_keys = True
+    initial = VersionedRegister.initial
+
+    def installs(self, call: Call, outcome: Ok | None) -> VersionedState | None:
+        if isinstance(call, Put) and (outcome is None or outcome.values == (True,)):
+            return value_key(call.value), call.version + 1
+        return None
+
+    def needs(self, call: Call, outcome: Ok | None) -> VersionedState | None:
+        return _state_read(outcome) if isinstance(call, Read) and outcome is not None else None
+
+
+def _state_read(outcome: Ok) -> VersionedState | None:
     """Convert a read's answer to a ``VersionedState``; return None if the answer is malformed."""
     match outcome.values[0]:
         case None | ():

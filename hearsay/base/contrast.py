@@ -6,6 +6,7 @@ To cut each value by itself would often leave two equal texts: "is X instead of 
 from __future__ import annotations
 
 import re
+from bisect import bisect_left
 from collections.abc import Sequence
 from typing import Final
 
@@ -33,8 +34,10 @@ def contrast(one: str, other: str) -> tuple[str, str]:
 
 def first_difference(one: Sequence[object], other: Sequence[object]) -> int:
     """Return the first position at which two sequences differ, or at which the shorter one ends."""
-    pairs = enumerate(zip(one, other, strict=False))
-    return next((at for at, (left, right) in pairs if left != right), min(len(one), len(other)))
+    # A search for a linearization may ask this very often, and slices are compared much faster
+    # than a loop over their elements runs.
+    positions = range(min(len(one), len(other)))
+    return bisect_left(positions, True, key=lambda at: one[: at + 1] != other[: at + 1])
 
 
 def _excerpt(text: str, at: int) -> str:

@@ -7,6 +7,7 @@ from typing import Final
 
 from msgspec import Struct
 
+from hearsay.base.contrast import first_difference
 from hearsay.checker.verdicts.log_diff import ExcerptEntry, LogDiff
 
 _DIGEST_MAX: Final = 8
@@ -89,10 +90,7 @@ def _cut(text: str, other: str, length: int) -> str:
 
     This is its beginning, unless both begin alike.  Then the first difference is in the middle.
     """
-    shared = 0
-    while shared < min(len(text), len(other)) and text[shared] == other[shared]:
-        shared += 1
-
+    shared = first_difference(text, other)
     start = shared - length // 2 if text != other and shared >= length else 0
     end = start + length
     return f"{'…' if start else ''}{text[start:end]}{'…' if end < len(text) else ''}"

@@ -106,15 +106,18 @@ class OpDescriber:
             return f"{op.who} found {describe_seen(op)}"
         return self.action(op)
 
-    def past_action(self, op: Op) -> str:
-        """Describe an op as completed: ``7 had been written``, ``process 4 had read 7``."""
+    def past_action(self, op: Op, value: str = "") -> str:
+        """Describe an op as completed: ``7 had been written``, ``process 4 had read 7``.
+
+        ``value`` replaces the printed value, for a caller that has cut a long one.
+        """
         match op.call:
             case _ if did_not_swap(op):
-                return f"{op.who} had found {describe_seen(op)}"
-            case Write(value=value) | CompareAndSet(replacement=value):
-                return f"{describe_value(value)} had been written"
+                return f"{op.who} had found {value or describe_value_after(op)}"
+            case Write() | CompareAndSet():
+                return f"{value or describe_value_after(op)} had been written"
             case Read():
-                return f"{op.who} had read {describe_seen(op)}"
+                return f"{op.who} had read {value or describe_value_after(op)}"
             case _:
                 return f"{self.noun_phrase(op)} had finished"
 
@@ -157,6 +160,12 @@ def describe_seen(op: Op) -> str:
     if value == UNREPORTED and isinstance(op.call, CompareAndSet):
         return f"a value other than {describe_value(op.call.expected)}"
     return describe_value(value)
+
+
+def describe_value_after(op: Op) -> str:
+    """Describe the value that a write, a read or a cas has left in a register."""
+    only_saw = isinstance(op.call, Read) or did_not_swap(op)
+    return describe_seen(op) if only_saw else describe_written(op.call)
 
 
 def describe_needed_value(op: Op) -> str:

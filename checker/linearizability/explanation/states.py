@@ -19,7 +19,7 @@ from typing import Any, Final
 from hearsay.checker import symptoms
 from hearsay.checker.delta_debugging import ddmin
 from hearsay.checker.interface.base import Budget
-from hearsay.checker.interface.model import Inconsistent, Model
+from hearsay.checker.interface.model import ANSWER_CHARS_MAX, Inconsistent, Model
 from hearsay.checker.linearizability.answer import DeadEnd, SearchCounterexample, Undecided
 from hearsay.checker.linearizability.engines import search_exactly
 from hearsay.checker.linearizability.explanation.explain import (
@@ -52,7 +52,6 @@ Both are guesses.
 """
 _ANSWERS_MAX: Final = 5
 """A message lists at most this many of the answers that the model would allow."""
-_TEXT_CHARS_MAX: Final = 200
 
 
 def explain_by_states(
@@ -142,7 +141,9 @@ def _describe_allowed_answers(found: SearchCounterexample) -> str:
 
     outcome = found.op.outcome
     assert isinstance(outcome, Ok)
-    actual = _truncate(" ".join(map(abridge, outcome.values))) or "empty"
+    # A model gives several values as one tuple, so the answer is shown as one, too.
+    values = outcome.values
+    actual = _truncate(abridge(values[0] if len(values) == 1 else values)) if values else "empty"
     return f"the model would answer {expected}, but the answer was {actual}"
 
 
@@ -239,5 +240,5 @@ def _describe_briefly(op: Op) -> str:
 
 
 def _truncate(text: str) -> str:
-    half = _TEXT_CHARS_MAX // 2
-    return text if len(text) <= _TEXT_CHARS_MAX else f"{text[:half]} ... {text[-half:]}"
+    half = ANSWER_CHARS_MAX // 2
+    return text if len(text) <= ANSWER_CHARS_MAX else f"{text[:half]} ... {text[-half:]}"

@@ -66,11 +66,12 @@ class _Contradiction(NamedTuple):
     between: list[Op]
 
 
-def explain_sums(ops: Sequence[Op], culprit: Op, noun: str) -> Proof | None:
+def explain_sums(ops: Sequence[Op], culprit: Op, *, is_version: bool) -> Proof | None:
     """Explain why two answers near ``culprit`` contradict each other; return None if none do.
 
-    ``noun`` names the number: "sum" or "version".
+    ``is_version`` is true if the number is a register's version, and not a counter's sum.
     """
+    noun = "version" if is_version else "sum"
 
     def rank(found: _Contradiction) -> _Rank:
         earlier, later, between = found
@@ -100,8 +101,8 @@ def explain_sums(ops: Sequence[Op], culprit: Op, noun: str) -> Proof | None:
         return Proof(Explanation(symptom, description, "Lost update", brief), proof)
     description = (
         f"the {noun} was {one.after} after {describer.noun_phrase(one.op)}, and {other.before} when"
-        f" {describer.noun_phrase(other.op)} took effect; but the writes that can have come"
-        f" between them do not add up to {other.before - one.after}"
+        f" {describer.noun_phrase(other.op)} took effect; but"
+        f" {_why_unreachable(other.before - one.after, is_version=is_version)}"
     )
     if one.op.index == culprit.index:
         proof.reverse()  # The later answer may be right, and a proof ends with the wrong one.
@@ -109,6 +110,15 @@ def explain_sums(ops: Sequence[Op], culprit: Op, noun: str) -> Proof | None:
     return Proof(
         Explanation(symptom, description, "Impossible answer", brief, is_generic=True), proof
     )
+
+
+def _why_unreachable(gap: int, *, is_version: bool) -> str:
+    """Say why the number cannot have changed by ``gap`` between two answers."""
+    if not is_version:
+        return f"the writes that can have come between them do not add up to {gap}"
+    if gap < 0:
+        return "a version never goes back"
+    return f"the number of puts that took effect between them cannot have been {gap}"
 
 
 def _contradictions(ops: Sequence[Op], culprit: Op) -> Iterator[_Contradiction]:

@@ -11,6 +11,7 @@ from collections.abc import Callable, Hashable, Iterator, Sequence
 from dataclasses import dataclass
 from typing import Final
 
+from hearsay.base.contrast import contrast
 from hearsay.base.units import Nanos
 from hearsay.checker import symptoms
 from hearsay.checker.interface.model import ValueModel
@@ -21,6 +22,7 @@ from hearsay.checker.linearizability.explanation.phrases import (
     call_noun,
     describe_needed_value,
     describe_seen,
+    describe_value_after,
     describe_written,
     explain_failed,
     unknown_outcome_suffix,
@@ -216,12 +218,13 @@ class _ValueExplainer:
         else:
             severity, ending = None, "was never seen again, so it may be lost"
         found = "read" if isinstance(op.call, Read) else "found"
+        old, newer = contrast(describe_seen(op), describe_value_after(other))
         return Explanation(
             symptoms.LOST_WRITE,
             f"{description}; the newer value {ending}",
             "Stale read" if severity is Severity.STALE_READ else "Missed write",
-            f"{op.who} {found} the old value {describe_seen(op)}"
-            f" after {self.describer.past_action(other)}",
+            f"{op.who} {found} the old value {old}"
+            f" after {self.describer.past_action(other, newer)}",
             severity=severity,
         )
 

@@ -117,7 +117,7 @@ def test_two_answers_of_a_counter_are_blamed_only_if_no_initial_sum_explains_the
         rng = random.Random(seed)
         make = rng.choice([random_objects.correct_history, random_objects.corrupted_history])
         history = make(rng, Shape(ops=rng.randint(3, 9)), UP_AND_DOWN)
-        if (found := explain_sums(history.ops, rng.choice(history.ops), "sum")) is None:
+        if (found := explain_sums(history.ops, rng.choice(history.ops), is_version=False)) is None:
             continue
         proofs += 1
         proof = sorted(found[1], key=lambda op: op.index)
