@@ -5,6 +5,7 @@ from __future__ import annotations
 from typing import Final
 
 from hearsay.checker.symptoms import FROM_NOWHERE, FROM_THE_FUTURE
+from hearsay.checker.verdicts.diagnosis import NO_DIAGNOSIS, Diagnosis
 from hearsay.checker.verdicts.kinds import UNWRITTEN, kind_named
 from hearsay.checker.verdicts.proofs import Operations, Transactions
 from hearsay.checker.verdicts.severity import Severity
@@ -14,9 +15,9 @@ from hearsay.histories.text.formatting import capitalize
 _SYMPTOMS_WITHOUT_ORIGIN: Final = (FROM_NOWHERE, FROM_THE_FUTURE)
 
 
-def headline_of(anomaly: Anomaly) -> str:
+def headline_of(anomaly: Anomaly, diagnosis: Diagnosis = NO_DIAGNOSIS) -> str:
     """Return the headline of ``anomaly`` for the terminal, report files and web pages."""
-    summary = anomaly.headline or anomaly.explanation
+    summary = diagnosis.headline or anomaly.headline or anomaly.explanation
     if anomaly.severity is Severity.RAFT_PROPERTY:  # People know these five by their names.
         return f"{anomaly.kind.capitalize()} is violated: {summary}"
     return capitalize(summary)

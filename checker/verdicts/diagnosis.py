@@ -21,6 +21,8 @@ class Diagnosis(NamedTuple):
         moments: The times of the faults and events that it cites, in nanoseconds.  The story of the
             failure shows what happened at each, however early it was.
         log_lines: What the nodes logged at the time.
+        headline: What to show in place of the anomaly's headline, if the nodes' records contradict
+            that.  A write that no read returns is not lost, for example, if every log has it.
     """
 
     description: str = ""
@@ -32,6 +34,7 @@ class Diagnosis(NamedTuple):
     remarks: tuple[str, ...] = ()
     moments: tuple[int, ...] = ()
     log_lines: tuple[str, ...] = ()
+    headline: str = ""
 
 
 NO_DIAGNOSIS: Final = Diagnosis()

@@ -58,6 +58,9 @@ class Failure(Struct, frozen=True, kw_only=True):
         """Return the anomaly whose rule is shown."""
         return self.invariant or self.headline
 
+    def headline_of(self, anomaly: Anomaly) -> str:
+        return headline_of(anomaly, self.verdict.diagnosis_of(anomaly))
+
     @property
     def rule(self) -> str:
         return rule_for(self.rule_breaker, self.verdict.diagnosis_of(self.rule_breaker))
@@ -128,10 +131,13 @@ def failure_of(verdict: Invalid) -> Failure:
         invariant = next((anomaly for anomaly in rest if anomaly.severity in _INVARIANTS), None)
     step = _first_wrong_step(rest, headline, invariant)
 
-    shown = {headline_of(anomaly) for anomaly in (headline, invariant, step) if anomaly}
+    def text_of(anomaly: Anomaly) -> str:
+        return headline_of(anomaly, verdict.diagnosis_of(anomaly))
+
+    shown = {text_of(anomaly) for anomaly in (headline, invariant, step) if anomaly}
     by_text: dict[str, Anomaly] = {}
     for anomaly in rest:
-        by_text.setdefault(headline_of(anomaly), anomaly)
+        by_text.setdefault(text_of(anomaly), anomaly)
     others = tuple(anomaly for text, anomaly in by_text.items() if text not in shown)
     return Failure(
         verdict=verdict, headline=headline, invariant=invariant, step=step, others=others

@@ -124,7 +124,9 @@ def failure_lines(
         lines += _two_logs_lines(invariant)
     lines += _cause_lines(failure.rule, failure.summary_of_cause, failure.diagnosis, failure.hint)
 
-    others = filter(None, (*map(headline_of, failure.told_in_full), failure.summary_of_rest))
+    others = filter(
+        None, (*map(failure.headline_of, failure.told_in_full), failure.summary_of_rest)
+    )
     lines += (_elide_middle(f"  Also: {printable(as_sentence(text))}") for text in others)
     # The other anomalies may break weaker isolation levels than the headline does.
     is_about_isolation = isinstance(failure.headline.proof, Transactions)
@@ -261,7 +263,9 @@ def _invalid_lines(
         )
         if others:
             yield f"  And {len(others):,} more like it (--json prints their evidence):"
-        summaries = dict.fromkeys(headline_of(other) for other in others)
+        summaries = dict.fromkeys(
+            headline_of(other, overall.diagnosis_of(other)) for other in others
+        )
         for summary in list(summaries)[:SHOWN_MAX]:
             yield _elide_middle(f"    {summary}")
 

@@ -48,6 +48,7 @@ class _StoredDiagnosis(Struct, frozen=True, omit_defaults=True):
     remarks: tuple[str, ...] = ()
     moments: tuple[int, ...] = ()
     log_lines: tuple[str, ...] = ()
+    headline: str = ""
 
 
 class _StoredVerdict(Struct, frozen=True, kw_only=True, omit_defaults=True):
@@ -103,8 +104,10 @@ def describe_verdict(verdict: Verdict) -> str:
         case Valid(holds=holds):
             return f"{holds or 'no violation found'}."
         case Invalid(anomalies=(first, *_)):
-            loss = f"{verdict.loss}. " if verdict.loss else ""
-            return f"{loss}{headline_of(first)}"
+            # If the first of the lost writes is not lost after all, their count is in doubt, too.
+            diagnosis = verdict.diagnosis_of(first)
+            loss = f"{verdict.loss}. " if verdict.loss and not diagnosis.headline else ""
+            return f"{loss}{headline_of(first, diagnosis)}"
         case Invalid():
             raise AssertionError("an invalid verdict must include evidence")
         case Inconclusive(cause=cause, detail=detail):

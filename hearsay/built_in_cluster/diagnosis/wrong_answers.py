@@ -10,6 +10,8 @@ from msgspec.structs import replace
 
 from hearsay.analysis.diagnosis.diagnosis import diagnose_by_faults
 from hearsay.built_in_cluster.adapter.client_log import ANSWERED, Attempt
+from hearsay.built_in_cluster.diagnosis import kept_writes
+from hearsay.built_in_cluster.diagnosis.kept_writes import AcknowledgedEntry
 from hearsay.built_in_cluster.diagnosis.node_anomalies import NodeDiagnoser
 from hearsay.checker.linearizability.explanation.phrases import OpDescriber
 from hearsay.checker.symptoms import DUPLICATE
@@ -37,16 +39,6 @@ from hearsay.histories.text.notation import time_formatter_for
 RULE_DEFINITE_FAILURE: Final = (
     "a client may report a write as failed only if each of its requests was refused or never sent"
 )
-
-
-@dataclass(frozen=True, slots=True)
-class _Entry:
-    """The log entry of an acknowledged write, and the ``node`` that acknowledged it."""
-
-    op: Op
-    node: str
-    index: int
-    term: int
 
 
 @dataclass(frozen=True, slots=True)
@@ -90,7 +82,7 @@ class TraceDiagnoser:
         self._writes = writes
         self._attempts = attempts
         self._node_diagnoser = NodeDiagnoser(history.effective_faults, traces)
-        self._entries: dict[int, _Entry] = {}
+        self._entries: dict[int, AcknowledgedEntry] = {}
         """The entry of each acknowledged write, by the index of its operation."""
         self._applied: dict[int, dict[int, str]] = {}
         """A node that applied an entry, by log index and then by term.  Two terms are a bug."""
@@ -101,7 +93,9 @@ class TraceDiagnoser:
                 elif isinstance(event, Answered):
                     op_index = writes.get((event.client, event.sequence))
                     if op_index is not None:
-                        entry = _Entry(history.op(op_index), node, event.index, event.term)
+                        entry = AcknowledgedEntry(
+                            history.op(op_index), node, event.index, event.term
+                        )
                         self._entries.setdefault(op_index, entry)
 
     def diagnose(self, anomaly: Anomaly) -> Diagnosis:
@@ -123,7 +117,7 @@ class TraceDiagnoser:
     def _diagnose_by_traces(
         self, anomaly: Anomaly, ops: Sequence[Op], describer: OpDescriber
     ) -> Diagnosis:
-        """Look for a lost write, then for one applied twice; else describe the answering node."""
+        """Look for a write that was lost, applied twice or ignored; else describe the node."""
         # The culprit is the operation that got the impossible answer.
         if (culprit := wrong_answer_of(anomaly, self._history)) is None:
             return NO_DIAGNOSIS
@@ -131,7 +125,7 @@ class TraceDiagnoser:
         entries = [self._entries[op.index] for op in ops if op.index in self._entries]
         entries.sort(key=lambda entry: entry.index, reverse=True)
         # A transaction that only reads has an entry too, but nothing is lost with it.
-        writing = (entry for entry in entries if not _only_reads(entry.op))
+        writing = [entry for entry in entries if not _only_reads(entry.op)]
         for entry in writing:
             if (found := self._diagnose_lost_write(entry, describer)) is not NO_DIAGNOSIS:
                 return found
@@ -139,6 +133,9 @@ class TraceDiagnoser:
         if anomaly.cycle:  # No single answer is wrong.
             return NO_DIAGNOSIS
         if (found := self._diagnose_double_apply(anomaly, entries, describer)) is not NO_DIAGNOSIS:
+            return found
+        found = self._diagnose_kept_write(anomaly, culprit, writing, describer)
+        if found is not NO_DIAGNOSIS:
             return found
         # This is the newest entry that was acknowledged before the culprit began.
         missed_write = next((entry for entry in entries if precedes(entry.op, culprit)), None)
@@ -206,7 +203,11 @@ class TraceDiagnoser:
         return node, appended_at
 
     def _diagnose_answer(
-        self, culprit: Op, missed_write: _Entry | None, describer: OpDescriber, retry_note: str
+        self,
+        culprit: Op,
+        missed_write: AcknowledgedEntry | None,
+        describer: OpDescriber,
+        retry_note: str,
     ) -> Diagnosis:
         """Say which node gave the impossible answer in operation ``culprit``, and in what state.
 
@@ -237,10 +238,10 @@ class TraceDiagnoser:
         if own := self._entries.get(op.index):  # The node asked may have forwarded the request.
             return own.node
         attempt = self._answered_attempt(op)
-        return "" if attempt is None else attempt.node
+        return op.node or ("" if attempt is None else attempt.node)
 
     def _diagnose_double_apply(
-        self, anomaly: Anomaly, entries: Sequence[_Entry], describer: OpDescriber
+        self, anomaly: Anomaly, entries: Sequence[AcknowledgedEntry], describer: OpDescriber
     ) -> Diagnosis:
         """Explain a duplicate list element, if a node applied the same append twice.
 
@@ -288,7 +289,7 @@ class TraceDiagnoser:
             f" {sent[-1].node}"
         )
 
-    def _diagnose_lost_write(self, entry: _Entry, describer: OpDescriber) -> Diagnosis:
+    def _diagnose_lost_write(self, entry: AcknowledgedEntry, describer: OpDescriber) -> Diagnosis:
         """Say that an acknowledged write was lost: a node applied another entry at its index.
 
         Return ``NO_DIAGNOSIS`` if the traces do not show this.
@@ -303,6 +304,27 @@ class TraceDiagnoser:
                     tuple(dict.fromkeys((entry.node, node))),
                 )
         return NO_DIAGNOSIS
+
+    def _diagnose_kept_write(
+        self,
+        anomaly: Anomaly,
+        culprit: Op,
+        writes: Sequence[AcknowledgedEntry],
+        describer: OpDescriber,
+    ) -> Diagnosis:
+        """Say that one of ``writes`` seems lost but is in the logs, if the traces show that."""
+        if (entry := kept_writes.entry_that_seems_lost(anomaly, culprit, writes)) is None:
+            return NO_DIAGNOSIS
+        if entry.op.index == culprit.index:
+            return kept_writes.diagnose_missing_answer(self._traces, entry, describer)
+
+        node = self._answering_node(culprit)
+        if node in self._node_diagnoser.skewed_nodes:
+            return NO_DIAGNOSIS  # Its trace cannot say what it had applied at the time.
+        is_logged = culprit.index in self._entries
+        return kept_writes.diagnose_wrong_answer(
+            self._traces, entry, anomaly, culprit, describer, node=node, is_logged=is_logged
+        )
 
     def _answered_attempt(self, op: Op) -> Attempt | None:
         """Return the client's last attempt at ``op`` if it got a result, else ``None``."""

@@ -17,7 +17,6 @@ from hearsay.analysis.diagnosis.messages import Arrow
 from hearsay.base.printable import printable
 from hearsay.base.units import MS, Nanos
 from hearsay.checker.losses.missed_writes import lost_addition
-from hearsay.checker.verdicts.anomalies import headline_of
 from hearsay.checker.verdicts.failure import Failure, blamed_nodes
 from hearsay.checker.verdicts.proofs import Span
 from hearsay.checker.verdicts.verdict import Anomaly
@@ -216,7 +215,7 @@ def _violation_line(anomaly: Anomaly, at_ns: int, failure: Failure) -> LogLine:
         at=Nanos(at_ns),
         source="violation",
         who=",".join(nodes),
-        text=printable(headline_of(anomaly)),
+        text=printable(failure.headline_of(anomaly)),
         is_proof=True,
     )
 
