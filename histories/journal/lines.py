@@ -43,15 +43,17 @@ def stored_lines(path: Path, file_format: Format) -> Iterator[tuple[int, bytes]]
     """
     file = str(path)
     version = file_format.first_version
+    must_convert = file_format.needs_conversion(version)
     number = 0
     for block in blocks(path):
         for number, line in lines_of(block, file, first=number + 1):  # noqa: B020  It goes on.
             if number == 1 and is_version_line(line):
                 version = version_in(line, file_format, file)
-            elif version == file_format.version:
-                yield number, line
-            else:
+                must_convert = file_format.needs_conversion(version)
+            elif must_convert:
                 yield number, upgraded_line(line, file_format, version, file, number)
+            else:
+                yield number, line
 
 
 def version_in(first_line: bytes, file_format: Format, file: str) -> int:

@@ -193,6 +193,8 @@ def versions_in(file: Path, name: str) -> set[int]:
             return {write_ahead_log_pb2.Record.FromString(payload_at(text, 0) or b"").owner.version}
         case "TOML_SCHEDULE":
             return {file_format.known_version(tomllib.loads(text.decode()).get(VERSION_FIELD))}
+        case "TRACE":  # It states no version, and the second has only added this field.
+            return {2 if b'"results":' in text else 1}
         case "CAMPAIGN_RESULT":
             return set(map(file_format.version_of, text.splitlines()))
         case _:

@@ -15,6 +15,8 @@ from typing import Any, Final
 import msgspec
 from msgspec import Struct
 
+from hearsay.base.stored_data.migrations import unchanged
+
 VERSION_FIELD: Final = "schema_version"
 
 type Migration = Callable[[Any], Any]
@@ -98,6 +100,11 @@ class Format(Struct, frozen=True, kw_only=True):
                 f" one reads up to {self.version}); update Hearsay to read it"
             )
         return stated
+
+    def needs_conversion(self, version: int) -> bool:
+        """Return whether data of ``version`` may mean something else than they would today."""
+        later = self.migrations[version - self.first_version :]
+        return any(migration is not unchanged for migration in later)
 
     def upgrade(self, text: bytes, version: int) -> bytes:
         """Return a document or a line of ``version`` in today's format; raise as ``migrate``."""

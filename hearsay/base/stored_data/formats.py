@@ -12,23 +12,32 @@ from hearsay.base.stored_data import migrations
 from hearsay.base.stored_data.format import Format
 
 # The files of a run.
-RUN: Final = Format(first_version=2, migrations=(migrations.run_3, migrations.unchanged))
+RUN: Final = Format(
+    first_version=2, migrations=(migrations.run_3, migrations.unchanged, migrations.unchanged)
+)
 JOURNAL: Final = Format(migrations=(migrations.journal_2, migrations.unchanged))
 SCHEDULE: Final = Format()
-VERDICT: Final = Format(migrations=(migrations.verdict_2, migrations.verdict_3))
+VERDICT: Final = Format(
+    migrations=(migrations.verdict_2, migrations.verdict_3, migrations.unchanged)
+)
 POLLS: Final = Format(migrations=(migrations.polls_2,))
 OBSERVATIONS: Final = Format()
 MESSAGES: Final = Format()
 CLIENT_LOG: Final = Format()
-TRACE: Final = Format()
-"""Users' programs write and read these lines, so the first version has no version line."""
+TRACE: Final = Format(migrations=(migrations.unchanged,))
+"""Users' programs write and read these lines, so no trace has a version line yet.
+
+That can stay so as long as each version only adds fields that may be left out.
+"""
 TRACE_DIGESTS: Final = Format(migrations=(migrations.trace_digests_2,))
-AUDIT_REPORT: Final = Format()
+AUDIT_REPORT: Final = Format(migrations=(migrations.unchanged,))
 MACHINE: Final = Format()
 BISECTION: Final = Format(migrations=(migrations.bisection_2,))
 
 # The files of a shrunk run.
-REGRESSION: Final = Format(first_version=2, migrations=(migrations.regression_3,))
+REGRESSION: Final = Format(
+    first_version=2, migrations=(migrations.regression_3, migrations.unchanged)
+)
 TOML_SCHEDULE: Final = Format()
 
 # The files of a campaign.
