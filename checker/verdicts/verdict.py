@@ -4,10 +4,10 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Iterable, Iterator, Mapping, Sequence
-from dataclasses import KW_ONLY, dataclass, field, replace
+from dataclasses import dataclass, field, replace
 from typing import Any, Final, TypeAlias, assert_never
 
-from msgspec import UNSET, structs
+from msgspec import structs
 
 from hearsay.checker.verdicts.causes import Cause, by_severity
 from hearsay.checker.verdicts.diagnosis import NO_DIAGNOSIS, Diagnosis
@@ -28,7 +28,7 @@ from hearsay.histories.op import Op
 from hearsay.histories.text.formatting import format_count
 
 
-@dataclass(frozen=True, slots=True)
+@dataclass(frozen=True, slots=True, init=False)
 class Anomaly:
     """One violation, with its evidence; a checker is a function that yields these.
 
@@ -50,8 +50,7 @@ class Anomaly:
     Attributes:
         kind: Its name in the literature ("nonlinearizable", "election safety").
         explanation: One sentence for a person, naming processes, values and times.
-        ops: The operations that show it.  They are kept as ``evidence``.
-        evidence: The indices of the operations that show it, ascending; empty if none do.
+        evidence: The indices of the operations that show it (``ops``), ascending.
         symptom: Tells apart different failures of one kind ("stale-read"), if there are any.  It
             must not vary with keys, values, nodes or times.  The checker's name, ``kind`` and
             ``symptom`` make up the *signature*, by which campaigns and shrinking know a failure.
@@ -67,15 +66,12 @@ class Anomaly:
         since: The time at which the events that led to it began, if that is known.
         nodes: The nodes whose events show it.
         proof: What reports draw: operations, transactions, an outage, nodes' events or two logs.
-            It follows from ``ops``, and is ``None`` if only ``details`` show the anomaly.
+            It follows from ``ops``, ``culprit``, ``given`` and ``elements``, and is ``None`` if
+            only ``details`` show the anomaly.
     """
 
     kind: str
     explanation: str
-    _: KW_ONLY
-    # This is only an argument: ``__post_init__`` moves it into ``proof``.  It is no ``InitVar``,
-    # because msgspec could not decode that.
-    ops: Any = field(default=UNSET, repr=False)
     evidence: tuple[int, ...] = ()
     symptom: str = ""
     severity: Severity = Severity.WRONG_ANSWER
@@ -90,26 +86,56 @@ class Anomaly:
     nodes: tuple[str, ...] = ()
     proof: Proof | None = None
 
-    def __post_init__(self) -> None:
-        cited = _indices_of(self.evidence, () if self.ops is UNSET else self.ops)
-        proof = self.proof
+    def __init__(
+        self,
+        kind: str,
+        explanation: str,
+        *,
+        ops: Iterable[Op] = (),
+        evidence: Iterable[int] = (),
+        culprit: int | None = None,
+        given: str = "",
+        elements: Iterable[str] = (),
+        symptom: str = "",
+        severity: Severity = Severity.WRONG_ANSWER,
+        headline: str = "",
+        why: str = "",
+        details: Iterable[str] = (),
+        hint: str = "",
+        rule: str = "",
+        source: str = "",
+        at: int | None = None,
+        since: int | None = None,
+        nodes: Iterable[str] = (),
+        proof: Proof | None = None,
+    ) -> None:
+        cited = _indices_of(evidence, ops)
         if isinstance(proof, Operations | Transactions | Outage):
             # ``dataclasses.replace`` may give other operations for a proof that has some.
             proof = structs.replace(proof, indices=cited or proof.indices)
             cited = proof.indices
         elif proof is None and cited:
-            proof = Operations(cited)
+            proof = Operations(cited, culprit, given, elements=tuple(elements))
 
-        settled = {
-            "ops": UNSET,
-            "proof": proof,
+        # Lists become tuples, because a diagnosis is looked up by its anomaly.
+        values = {
+            "kind": kind,
+            "explanation": explanation,
             "evidence": cited,
-            "source": self.source or kind_named(self.kind).source,
-            # A user may pass lists, but diagnoses are looked up by their anomalies.
-            "details": tuple(self.details),
-            "nodes": tuple(self.nodes),
+            "symptom": symptom,
+            "severity": severity,
+            "headline": headline,
+            "why": why,
+            "details": tuple(details),
+            "hint": hint,
+            "rule": rule,
+            "source": source or kind_named(kind).source,
+            "at": at,
+            "since": since,
+            "nodes": tuple(nodes),
+            "proof": proof,
         }
-        for name, value in settled.items():
+        for name, value in values.items():
             object.__setattr__(self, name, value)
 
     @property
@@ -143,7 +169,7 @@ class Anomaly:
         return self.proof.logs if isinstance(self.proof, TwoLogs) else None
 
 
-def _indices_of(indices: Iterable[int], ops: Any) -> tuple[int, ...]:
+def _indices_of(indices: Iterable[int], ops: Iterable[Op]) -> tuple[int, ...]:
     cited: set[Any] = {*indices, *(getattr(op, "index", None) for op in ops)}
     if not all(isinstance(index, int) for index in cited):
         raise TypeError(f"ops is {ops!r:.60}, not a list of the history's operations")
@@ -336,7 +362,7 @@ def with_loss(verdict: Verdict, lost: int, acknowledged: int, what: str) -> Verd
 
 def with_more_evidence(anomaly: Anomaly, ops: Sequence[Op]) -> Anomaly:
     """Return ``anomaly`` with ``ops`` added to its evidence."""
-    return replace(anomaly, ops=ops)
+    return replace(anomaly, evidence=_indices_of(anomaly.evidence, ops))
 
 
 def with_left_out(verdict: Verdict, left_out: tuple[tuple[str, int], ...]) -> Verdict:

@@ -15,11 +15,26 @@ from hearsay.built_in_cluster.simulated.shrinking.regression import read_regress
 from hearsay.campaign.failures.earlier_failures import read_failures
 from hearsay.campaign.records import CampaignDirectory, read_campaign
 from hearsay.campaign.summary.summary import read_summary
+from hearsay.checker.verdicts.diagnosis import Diagnosis
+from hearsay.checker.verdicts.log_diff import ExcerptEntry, LogDiff, LogExcerpt
+from hearsay.checker.verdicts.proofs import (
+    Dependency,
+    NodeEvents,
+    Operations,
+    Outage,
+    Proof,
+    Span,
+    Transactions,
+    TwoLogs,
+)
+from hearsay.checker.verdicts.verdict import Anomaly, Invalid
 from hearsay.histories.calls.call import ABORT_KEY, Append, Txn
 from hearsay.histories.cluster.event import Event, JournalHeader, LagChecked, Note, NotRecovered
+from hearsay.histories.cluster.trace import TermAdopted
 from hearsay.histories.errors import MalformedHistory
 from hearsay.histories.journal.journal import read_journal
 from hearsay.store.store import RunDirectory
+from hearsay.store.verdict_file import read_verdicts
 from hearsay.system_under_test.gossip_raft.runtime.configuration import parse_configuration
 from tests.stored.samples import unpack
 
@@ -200,3 +215,68 @@ def test_the_first_simulated_runs_keep_the_limits_of_their_time() -> None:
 )
 def test_those_runs_had_no_time_limits_if_chance_could_delay_them(changes: dict[str, Any]) -> None:
     assert guarantees_of_world(world(**changes))["time_limits"] is None
+
+
+def migrated_anomaly(folder: Path, **old: Any) -> tuple[Anomaly, Diagnosis]:
+    """Read an anomaly that version 2 of ``verdict.json`` has stored with these fields."""
+    check = {
+        "checker": "c",
+        "verdict": "invalid",
+        "anomalies": [{"kind": "k", "explanation": "e"} | old],
+    }
+    file = {"schema_version": 2, "verdict": "invalid", "sentence": "", "checkers": [check]}
+    (folder / "verdict.json").write_text(json.dumps(file))
+    verdict = read_verdicts(folder / "verdict.json")["c"]
+    assert isinstance(verdict, Invalid)
+    return verdict.anomalies[0], verdict.diagnosis_of(verdict.anomalies[0])
+
+
+EDGE = {"earlier": 0, "later": 1, "kind": "ww", "key": "x", "why": "w"}
+LOG = {"label": "n0", "entries": [{"index": 1, "term": 2, "digest": "d"}]}
+EXCERPT = LogExcerpt("n0", (ExcerptEntry(1, 2, "d"),))
+ADOPTED = [["n0", {"type": "term_adopted", "at": 3, "term": 2}]]
+
+
+@pytest.mark.parametrize(
+    ("old", "proof"),
+    [
+        ({}, None),
+        (
+            {"evidence": [0, 1], "culprit": 1, "order": [0], "given": "g", "is_proof": False},
+            Operations((0, 1), culprit=1, given="g", is_complete=False, order=(0,)),
+        ),
+        (
+            {"evidence": [0, 1], "cycle": [EDGE], "elements": ["7"], "has_legend": True},
+            Transactions(
+                (0, 1),
+                (Dependency(earlier=0, later=1, kind="ww", key="x", why="w"),),
+                elements=("7",),
+            ),
+        ),
+        ({"span": {"at_ns": 2, "began_ns": 1, "ended_ns": 3}}, Outage(Span(2, 1, 3))),
+        ({"node_events": ADOPTED}, NodeEvents((("n0", TermAdopted(at=3, term=2)),))),
+        (
+            {"logs": {"left": LOG, "right": LOG, "differs_at": 1}},
+            TwoLogs(logs=LogDiff(EXCERPT, EXCERPT, 1)),
+        ),
+    ],
+)
+def test_the_evidence_of_an_anomaly_becomes_its_proof(
+    tmp_path: Path, old: dict[str, Any], proof: Proof | None
+) -> None:
+    assert migrated_anomaly(tmp_path, **old) == (Anomaly("k", "e", proof=proof), Diagnosis())
+
+
+def test_a_diagnosed_anomaly_gets_back_the_time_at_which_it_showed(tmp_path: Path) -> None:
+    assert migrated_anomaly(tmp_path, at=3, until=9, diagnosis="a. B", candidates=["kill"]) == (
+        Anomaly("k", "e", at=9),
+        Diagnosis("a. B", at=3, candidates=("kill",)),
+    )
+
+
+def test_a_simpler_proof_gets_back_its_time_and_is_still_told_first(tmp_path: Path) -> None:
+    span = {"at_ns": 9, "began_ns": 1, "ended_ns": 9}
+    assert migrated_anomaly(tmp_path, evidence=[0], at=3, until=9, span=span) == (
+        Anomaly("k", "e", at=9, proof=Operations((0,), replaces_ns=4)),
+        Diagnosis(),
+    )

@@ -1,7 +1,5 @@
 from __future__ import annotations
 
-from typing import Any
-
 import pytest
 
 from hearsay.checker.raft.violations import Invariant
@@ -89,8 +87,10 @@ def test_an_anomaly_has_the_source_of_its_kind_unless_it_names_one() -> None:
 
 def test_a_user_may_give_operations_or_their_indices_and_lists_for_tuples() -> None:
     ops = parse_history("0: write x 1 [0, 1]\n0: read x -> 2 [2, 3]").ops
-    lists: dict[str, Any] = {"details": ["a"], "nodes": ["n0"]}
-    by_ops = Anomaly("own", "", ops=ops[::-1], **lists)
+    by_ops = Anomaly("own", "", ops=ops[::-1], details=["a"], nodes=["n0"])
     by_indices = Anomaly("own", "", evidence=(0, 1), details=("a",), nodes=("n0",))
     assert {by_ops} == {by_indices}
     assert (by_ops.evidence, by_ops.proof) == ((0, 1), Operations((0, 1)))
+
+    precise = Anomaly("own", "", ops=ops, culprit=1, given="all writes", elements=["2"])
+    assert (precise.culprit, precise.given, precise.elements) == (1, "all writes", ("2",))

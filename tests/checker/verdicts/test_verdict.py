@@ -20,6 +20,7 @@ from hearsay.checker.verdicts.verdict import (
     with_guarantee,
     with_left_out,
     with_loss,
+    with_more_evidence,
 )
 from hearsay.histories.text.notation_parser import parse_history
 
@@ -102,9 +103,9 @@ def test_an_anomaly_without_a_beginning_begins_when_it_is_seen() -> None:
 
 def test_operations_become_evidence_and_anything_else_is_refused() -> None:
     (op,) = parse_history("0: read x -> 1 [0, 1]").ops
-    assert replace(LOST, ops=[op]) == replace(LOST, evidence=(0, 1))
+    assert with_more_evidence(LOST, [op]) == replace(LOST, evidence=(0, 1))
     with pytest.raises(TypeError, match="not a list of the history's operations"):
-        replace(LOST, ops=[op, 1])
+        Anomaly("k", "", ops=[op, 1])  # type: ignore[list-item]
 
 
 def test_the_anomalies_that_were_complete_first_are_kept() -> None:

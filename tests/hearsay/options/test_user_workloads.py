@@ -321,7 +321,7 @@ def test_anomaly_has_its_operations_as_evidence() -> None:
         (lambda _: None, "returned None"),
         (lambda _: True, "returned True"),
         (lambda _: ["odd"], "gave 'odd'"),
-        (lambda _: [Anomaly("odd", "it is odd", ops=[0])], "not a list of the history's"),
+        (lambda _: [Anomaly("odd", "it is odd", ops=[0])], "not a list of the history's"),  # type: ignore[list-item]
         (lambda _: [Anomaly("odd", "it is odd", evidence=(7,))], "operations of this history"),
         (hang, "did not return within"),
     ],
