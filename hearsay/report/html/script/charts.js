@@ -72,6 +72,8 @@ function nearest(instants, time) {
  */
 /** @type {Map<string, {plot: HTMLElement, host: HTMLElement, chart: Chart, drawn: uPlot}>} */
 const charts = new Map();
+/** The plots that have been near the screen. uPlot draws each chart at once, but 100,000 dots far below would delay the page. */
+const seen = new Set();
 
 /** Draw a chart in the element `id`, replacing any earlier one. @param {string} id @param {Chart} chart */
 function show(id, chart) {
@@ -88,12 +90,13 @@ function show(id, chart) {
   charts.set(id, shown);
   whenSeen(plot, () => {
     const { drawn } = shown;
+    seen.add(plot);
     if (drawn.width !== plot.clientWidth) drawn.setSize({ width: plot.clientWidth, height: shown.chart.height });
     drawn.batch(() => {
       drawn.setScale("x", { min: view.from, max: view.to });
       drawn.redraw(false, true);
     });
-  });
+  }, { hasSize: true });
   const callAt = (/** @type {PointerEvent} */ event) => shown.chart.callAt?.(shown.drawn, event) ?? -1;
   navigable(plot, view, {
     label: chart.label,
@@ -150,7 +153,7 @@ function draw(plot, host, { height, instants, values, lines, scale, format, unde
     hooks: {
       drawClear: [(/** @type {uPlot} */ u) => onPixels(u, (context, box) => {
         shadeFaults(context, view, plot.clientWidth, box.top, box.bottom);
-        under?.(context, u, box);
+        if (seen.has(plot)) under?.(context, u, box);
       })],
       draw: [(/** @type {uPlot} */ u) => onPixels(u, (context, box) => {
         over?.(context, u, box);

@@ -38,9 +38,10 @@ const observer = new IntersectionObserver((entries) => {
 }, { rootMargin: "200px" });
 
 /** Register `paint` to be called in the frame after each change, or later, once `element` is on or near the screen.
- * @param {HTMLElement} element @param {() => void} paint */
-export function whenSeen(element, paint) {
-  painters.push({ element, paint, dirty: true, seen: true });
+ * @param {HTMLElement} element @param {() => void} paint
+ * @param {{hasSize?: boolean}} options Without a size of its own, it is painted once at the start to get one. */
+export function whenSeen(element, paint, { hasSize = false } = {}) {
+  painters.push({ element, paint, dirty: true, seen: !hasSize });
   observer.observe(element);
 }
 /** Register `paint` to be called in the frame after each change, wherever the page is scrolled to.
