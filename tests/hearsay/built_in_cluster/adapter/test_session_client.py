@@ -5,7 +5,6 @@ from __future__ import annotations
 from dataclasses import dataclass
 
 import pytest
-from msgspec import UNSET, UnsetType
 
 from hearsay.analysis.checks import Evidence
 from hearsay.built_in_cluster.adapter.session_client import SessionClient
@@ -76,13 +75,18 @@ def test_a_simulated_run_names_the_leader_whichever_node_was_contacted(*, forwar
 
 
 @pytest.mark.parametrize(
-    ("live_nodes", "node"), [(3, "n1"), (UNSET, "")], ids=["live", "simulated"]
+    ("header", "node"),
+    [
+        (JournalHeader(workload="register", live_nodes=3, file_checks=("raft",)), "n1"),
+        (JournalHeader(workload="register"), "n1"),
+        (JournalHeader(workload="register", file_checks=("raft", "audits")), ""),
+    ],
+    ids=["live", "an old live journal", "simulated"],
 )
 def test_checks_get_the_nodes_only_if_the_journal_says_which_were_asked(
-    live_nodes: int | UnsetType, node: str
+    header: JournalHeader, node: str
 ) -> None:
     history = History.of(
         replace_fields(op, node="n1") for op in parse_history("0: write x 1 [0, 1]")
     )
-    header = JournalHeader(workload="register", live_nodes=live_nodes)
     assert Evidence(history=history, events=[header]).checked_history.ops[0].node == node
