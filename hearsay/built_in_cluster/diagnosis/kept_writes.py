@@ -40,7 +40,11 @@ def entry_that_seems_lost(
     """Return the one of the cited ``writes`` that ``anomaly`` reports as lost, if it does so."""
     earlier = [entry for entry in writes if precedes(entry.op, culprit)]
     if anomaly.severity is not Severity.LOSS:
-        # A low sum is only called impossible, but the verdict counts its increments as lost.
+        # A low sum is only called impossible, but the verdict counts its increments as lost.  Two
+        # increments may overlap, and then their entries say which came first.
+        own = next((entry for entry in writes if entry.op.index == culprit.index), None)
+        if own is not None:
+            earlier = [entry for entry in writes if entry.index < own.index]
         is_pair = len(anomaly.evidence) == 2 and len(earlier) == 1
         return earlier[0] if is_pair and _is_below_sum_of(earlier[0].op, culprit) else None
 
@@ -141,10 +145,18 @@ def _missing_step(write: Op, anomaly: Anomaly, culprit: Op) -> Op:
     return replace_fields(write, call=steps[0]) if len(steps) == 1 else write
 
 
-def _is_below_sum_of(increment: Op, read: Op) -> bool:
-    match increment.call, increment.outcome, read.call, read.outcome:
-        case Increment(by=by), Ok(values=(int(total),)), Read(), Ok(values=(int() | None as seen,)):
-            return by > 0 and (seen or 0) < total
+def _is_below_sum_of(increment: Op, later: Op) -> bool:
+    """Return whether ``later`` found a lower sum than ``increment`` had left."""
+    match later.call, later.outcome:
+        case Read(), Ok(values=(int() | None as seen,)):
+            found = seen or 0
+        case Increment(by=by), Ok(values=(int(total),)):
+            found = total - by
+        case _:
+            return False
+    match increment.call, increment.outcome:
+        case Increment(by=by), Ok(values=(int(total),)):
+            return by > 0 and found < total
         case _:
             return False
 

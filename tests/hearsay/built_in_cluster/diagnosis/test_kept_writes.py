@@ -79,8 +79,16 @@ def test_an_element_that_nobody_got_must_have_stayed_on_all_nodes() -> None:
     assert headline([applied(15), snapshot(60)], ops=ops, anomaly=anomaly) == CALLED_LOST
 
 
-@pytest.mark.parametrize(("total", "is_missing"), [(9, True), (12, False)])
-def test_an_increment_is_missing_only_from_a_lower_sum(*, total: int, is_missing: bool) -> None:
-    ops = f"0: increment x 2 -> 11 [0, 10]\n1: read x -> {total} [40, 50]"
+@pytest.mark.parametrize(
+    ("later", "is_missing"),
+    [
+        ("read x -> 9", True),
+        ("read x -> 12", False),
+        ("increment x 5 -> 14", True),
+        ("increment x 5 -> 17", False),
+    ],
+)
+def test_an_increment_is_missing_only_from_a_lower_sum(*, later: str, is_missing: bool) -> None:
+    ops = f"0: increment x 2 -> 11 [0, 10]\n1: {later} [40, 50]"
     impossible = replace(LOSS, severity=Severity.WRONG_ANSWER)
     assert headline([applied(15)], ops=ops, anomaly=impossible).startswith("Missing") == is_missing
