@@ -113,18 +113,19 @@ def _proof(
     if not indices:
         return {"type": "events", "events": events} if events else None
 
-    shared = {
+    shared: _Fields = {
         "indices": indices,
         "given": parts["given"] or "",
         "elements": parts["elements"] or [],
     }
     if parts["has_legend"] or parts["cycle"]:
         return shared | {"type": "transactions", "cycle": parts["cycle"] or []}
+    if parts["is_proof"] is False:
+        shared["is_complete"] = False
     return shared | {
         "type": "operations",
         "culprit": parts["culprit"],
         "order": parts["order"] or [],
-        "is_complete": parts["is_proof"] is not False,
         "replaces_ns": replaces_ns,
     }
 

@@ -375,4 +375,4 @@ def test_nodes_record_what_it_takes_to_blame_a_source(tmp_path: Path, bug: str, 
     simulated = without_audits(simulate(failing_plan(bug)))
     verdict = analyze_run(RunStore(tmp_path), store_run(tmp_path, simulated), Budget()).overall
     assert isinstance(verdict, Invalid)
-    assert verdict.anomalies[0].rule == rule
+    assert first_diagnosis(verdict).rule == rule
