@@ -7,6 +7,7 @@ from dataclasses import dataclass, field
 from itertools import chain
 
 from hearsay.analysis.diagnosis.messages import NO_MESSAGES, Messages
+from hearsay.analysis.node_logs import Excerpt, LogLine
 from hearsay.checker.metrics.metrics import Metric
 from hearsay.checker.raft.timeline import ClusterTimeline
 from hearsay.checker.verdicts.anomaly_times import visible_at
@@ -15,10 +16,10 @@ from hearsay.checker.verdicts.verdict import Anomaly, Invalid, Verdict
 from hearsay.histories.calls.call import Call, Txn, key_of
 from hearsay.histories.calls.keys import keys_of
 from hearsay.histories.cluster.event import Note
+from hearsay.histories.final_reads import full_key
 from hearsay.histories.history import FaultWindow, History
 from hearsay.histories.op import FOREVER
 from hearsay.histories.text.notation import describe_key
-from hearsay.report.logs.node_logs import Excerpt, LogLine
 from hearsay.shrinking.bisection import Bisection
 
 
@@ -131,12 +132,14 @@ def keys_in(call: Call) -> tuple[str, ...]:
 
 def failing_keys(anomaly: Anomaly, history: History) -> list[str]:
     """Return the keys of an anomaly's cycle, else those that all its operations share, else all."""
-    ops = (history.op(index) for index in anomaly.evidence if index < len(history.ops))
+    ops = [history.op(index) for index in anomaly.evidence if index < len(history.ops)]
     keys_by_op = [keys_in(op.call) for op in ops]
     keys = list(dict.fromkeys(chain.from_iterable(keys_by_op)))
 
     on_edges = {edge.key for edge in anomaly.cycle}
-    if in_cycle := [key for key in keys if key and describe_key(key) in on_edges]:
-        return in_cycle
+    # An edge calls the key x of "txn bank { read x }" bank/x.
+    named = ((key, full_key(op, key)) for op in ops for key in keys_in(op.call) if key)
+    if in_cycle := [key for key, name in named if describe_key(name) in on_edges]:
+        return list(dict.fromkeys(in_cycle))
     shared = [key for key in keys if all(key in op_keys for op_keys in keys_by_op)]
     return shared or keys

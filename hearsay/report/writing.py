@@ -7,8 +7,10 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from typing import Final
 
+from hearsay.analysis.diagnosis.diagnosed import diagnosed
 from hearsay.analysis.diagnosis.messages import Messages
 from hearsay.analysis.inspector import call_inspector
+from hearsay.analysis.node_logs import NodeLogs
 from hearsay.analysis.stored_run import Analysis
 from hearsay.base.errors import BadInput, ReportError
 from hearsay.base.files import wrap_os_errors, write_atomically
@@ -28,11 +30,9 @@ from hearsay.histories.journal.journal import read_observations, read_polls
 from hearsay.options.options import format_options
 from hearsay.report.cluster_timeline import build_timeline
 from hearsay.report.data import Link, Narrative, ReportData, span_of_cause
-from hearsay.report.diagnosed import diagnosed
 from hearsay.report.html.links import served_links, stored_links
 from hearsay.report.html.page import render
 from hearsay.report.logs.narrative import narrative_between, narrative_of, without_traffic
-from hearsay.report.logs.node_logs import NodeLogs
 from hearsay.report.versions import version_lines
 from hearsay.report.wording import describe_planted_bugs
 from hearsay.shrinking.bisection import Bisection

@@ -12,6 +12,7 @@ from rich.table import Table
 from rich.text import Text
 
 from hearsay.analysis.inspector import read_messages_near, read_traces
+from hearsay.analysis.node_logs import LogLine
 from hearsay.base.errors import BadInput, BadOption
 from hearsay.base.exit_codes import ExitCode
 from hearsay.base.spelling import not_one_of
@@ -39,7 +40,6 @@ from hearsay.options.limits import require_known
 from hearsay.report.data import Narrative, keys_in, span_of_cause
 from hearsay.report.logs.log import SOURCES, read_run_log
 from hearsay.report.logs.narrative import MARGIN_NS, narrative_of
-from hearsay.report.logs.node_logs import LogLine
 from hearsay.report.wording import describe_planted_bugs
 from hearsay.store.store import RunDirectory, RunStore
 from hearsay.store.target import history_file

@@ -16,7 +16,7 @@ from hearsay.report.html.script_json import UNKNOWN, Json, StringTable, packed
 from hearsay.report.wording import shorten
 
 
-class Operations(NamedTuple):
+class OperationTable(NamedTuple):
     """The operations of a page.
 
     Attributes:
@@ -37,7 +37,7 @@ def operations_payload(
     evidence: frozenset[int],
     routes: Mapping[int, str],
     elements: Mapping[int, Sequence[str]],
-) -> Operations:
+) -> OperationTable:
     """Return one packed column for each property of the operations.
 
     ``elements`` has, by op index, the elements around which a long answer is shown. Some columns
@@ -89,4 +89,4 @@ def operations_payload(
         "texts": texts.short_texts(),
         "evidence": sorted(evidence),
     }
-    return Operations(table, texts.whole_texts(), texts.cut_count)
+    return OperationTable(table, texts.whole_texts(), texts.cut_count)

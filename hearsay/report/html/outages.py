@@ -12,15 +12,15 @@ from hearsay.report.data import ReportData, number_faults
 from hearsay.report.wording import shorten
 
 
-class Outage(NamedTuple):
+class Unavailability(NamedTuple):
     """A period without answers; ``circumstances`` names the faults and whatever else went on."""
 
     window: TimeSpan
     circumstances: str
 
 
-def outages_of(report: ReportData, windows: Sequence[TimeSpan]) -> list[Outage]:
-    return [Outage(window, "; ".join(_circumstances(report, window))) for window in windows]
+def outages_of(report: ReportData, windows: Sequence[TimeSpan]) -> list[Unavailability]:
+    return [Unavailability(window, "; ".join(_circumstances(report, window))) for window in windows]
 
 
 def _circumstances(report: ReportData, window: TimeSpan) -> Iterator[str]:

@@ -9,6 +9,7 @@ from operator import itemgetter
 from typing import Final
 
 from hearsay.analysis.diagnosis.messages import CLIENTS, MESSAGE_KINDS, Messages
+from hearsay.analysis.node_logs import Excerpt
 from hearsay.base.units import MS
 from hearsay.checker.raft.timeline import FOLLOWER, ClusterTimeline, Point
 from hearsay.checker.verdicts.verdict import Anomaly
@@ -30,9 +31,8 @@ from hearsay.report.html.anomalies import (
     lead_ins_ns,
 )
 from hearsay.report.html.measurements import Series, series_by_function, series_of
-from hearsay.report.html.outages import Outage
+from hearsay.report.html.outages import Unavailability
 from hearsay.report.html.script_json import UNKNOWN, Json, StringTable, packed
-from hearsay.report.logs.node_logs import Excerpt
 from hearsay.report.wording import (
     shorten,
 )
@@ -284,7 +284,7 @@ def payload_of(
     anomalies: Sequence[Anomaly],
     columns: Columns,
     ops: Json,
-    outages: Sequence[Outage],
+    outages: Sequence[Unavailability],
 ) -> dict[str, Json]:
     """Return all data for the report's JavaScript; times are nanoseconds since the run's start.
 

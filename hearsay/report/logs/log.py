@@ -8,6 +8,7 @@ from operator import attrgetter
 from typing import Final
 
 from hearsay.analysis.inspector import read_traces
+from hearsay.analysis.node_logs import LogLine, NodeLogs
 from hearsay.base.printable import printable
 from hearsay.base.units import Nanos
 from hearsay.histories.cluster.event import (
@@ -33,7 +34,6 @@ from hearsay.histories.journal.journal import read_journal, read_observations
 from hearsay.histories.journal.messages import RecordedMessage, read_messages
 from hearsay.histories.text.formatting import format_seconds, list_names
 from hearsay.histories.text.notation import describe_call, describe_outcome
-from hearsay.report.logs.node_logs import LogLine, NodeLogs
 from hearsay.store.store import RunDirectory
 
 SOURCES: Final = ("operations", "faults", "run", "trace", "log", "messages")

@@ -14,6 +14,7 @@ from operator import attrgetter
 from typing import Final
 
 from hearsay.analysis.diagnosis.messages import Arrow
+from hearsay.analysis.node_logs import LogLine, NodeLogs
 from hearsay.base.printable import printable
 from hearsay.base.units import MS, Nanos
 from hearsay.checker.losses.missed_writes import lost_addition
@@ -37,7 +38,6 @@ from hearsay.report.logs.log import (
     read_run_log,
     trace_lines,
 )
-from hearsay.report.logs.node_logs import LogLine, NodeLogs
 from hearsay.report.wording import (
     concurrent_writes,
     describe_answer,

@@ -9,9 +9,9 @@ from urllib.parse import quote
 import pytest
 from playwright.sync_api import expect
 
+from hearsay.analysis.node_logs import Excerpt, NodeLine
 from hearsay.base.units import SECOND, Nanos
 from hearsay.report.data import ReportData
-from hearsay.report.logs.node_logs import Excerpt, NodeLine
 from tests.hearsay.report.html.browser import Opened, Show, browser, show
 from tests.hearsay.report.synthetic import invalid_report, skewed_report, valid_report
 

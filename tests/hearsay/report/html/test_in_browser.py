@@ -9,6 +9,7 @@ import pytest
 from playwright.sync_api import expect
 
 from hearsay.analysis.diagnosis.messages import Arrow, Messages
+from hearsay.analysis.node_logs import Excerpt, NodeLine
 from hearsay.base.units import SECOND, Nanos
 from hearsay.histories.calls.call import Indeterminate, Ok, Read
 from hearsay.histories.history import History
@@ -16,7 +17,6 @@ from hearsay.histories.op import replace_fields
 from hearsay.histories.text.notation_parser import parse_history
 from hearsay.report.data import ReportData
 from hearsay.report.html.anomalies import anomaly_views
-from hearsay.report.logs.node_logs import Excerpt, NodeLine
 from hearsay.shrinking.bisection import Bisection, BranchPoint
 from tests.checker.verdicts.verdicts import valid
 from tests.hearsay.report.html.browser import Opened, Show, browser, show

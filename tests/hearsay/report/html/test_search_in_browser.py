@@ -8,6 +8,7 @@ from dataclasses import replace
 import pytest
 from playwright.sync_api import Browser, expect
 
+from hearsay.analysis.node_logs import Excerpt, NodeLine
 from hearsay.base.units import MS
 from hearsay.checker.verdicts.verdict import Anomaly, Invalid
 from hearsay.histories.calls.call import Call, Failed, Ok, Outcome, Read, Txn, Write
@@ -17,7 +18,6 @@ from hearsay.histories.text.notation import describe_value
 from hearsay.report.data import ReportData
 from hearsay.report.html import op_texts
 from hearsay.report.html.page import render
-from hearsay.report.logs.node_logs import Excerpt, NodeLine
 from tests.checker.verdicts.verdicts import valid
 from tests.hearsay.report.html.browser import Opened, Show, browser, opened, show
 from tests.hearsay.report.synthetic import invalid_report, report_of

@@ -7,6 +7,7 @@ from typing import Final
 
 from hearsay.analysis.diagnosis.diagnosis import add_diagnoses
 from hearsay.analysis.inspector import call_inspector
+from hearsay.analysis.node_logs import NodeLogs
 from hearsay.analysis.stored_run import Analysis
 from hearsay.base.units import SECOND
 from hearsay.checker.verdicts.diagnosis import Diagnosis
@@ -14,7 +15,6 @@ from hearsay.checker.verdicts.proofs import Outage
 from hearsay.checker.verdicts.verdict import Anomaly
 from hearsay.histories.journal.journal import read_observations
 from hearsay.histories.text.formatting import format_seconds
-from hearsay.report.logs.node_logs import NodeLogs
 from hearsay.store.store import RunDirectory
 
 _STALL_LINES: Final = 3

@@ -6,10 +6,10 @@ from pathlib import Path
 
 import pytest
 
+from hearsay.analysis.node_logs import LINE_BYTES_MAX, NEAR_LINES_MAX, NodeLogs
 from hearsay.base.units import Nanos
 from hearsay.histories.cluster.observation import HostAddress, LogSize
 from hearsay.histories.op import FOREVER
-from hearsay.report.logs.node_logs import LINE_BYTES_MAX, NEAR_LINES_MAX, NodeLogs
 
 
 def logs_of(tmp_path: Path, content: bytes, sizes: dict[int, int]) -> NodeLogs:
