@@ -65,6 +65,8 @@ def _anomaly(earlier: Op, later: Op) -> Anomaly:
         f"the store's version went back: {_describe(earlier)}, and after that had ended,"
         f" {_describe(later)}",
         ops=(earlier, later),
+        culprit=later.index,
+        given=f"their versions, {_version(earlier)} and {_version(later)}",
     )
 
 

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Iterable, Iterator, Mapping, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from typing import Any, Final, TypeAlias, assert_never
 
@@ -385,13 +385,17 @@ def with_left_out(verdict: Verdict, left_out: tuple[tuple[str, int], ...]) -> Ve
             assert_never(verdict)
 
 
-def _earliest_per_kind(found: Iterable[Anomaly]) -> Iterator[Anomaly]:
+def _earliest_per_kind(found: Iterable[Anomaly]) -> list[Anomaly]:
     shown = Counter[tuple[str, str, Severity]]()
+    kept: list[Anomaly] = []
     # Operations are numbered in order of time, so this keeps the earliest.
     for anomaly in sorted(found, key=lambda anomaly: max(anomaly.evidence, default=-1)):
-        shown[anomaly.kind, anomaly.symptom, anomaly.severity] += 1
-        if shown[anomaly.kind, anomaly.symptom, anomaly.severity] <= SHOWN_MAX:
-            yield anomaly
+        group = anomaly.kind, anomaly.symptom, anomaly.severity
+        # A search explains only some keys, and repeats its last anomaly to count the others.
+        if shown[group] < SHOWN_MAX and anomaly not in kept:
+            shown[group] += 1
+            kept.append(anomaly)
+    return kept
 
 
 def _join_notes(*parts: str) -> str:

@@ -205,14 +205,14 @@ class _ValueExplainer:
         return None
 
     def _old_value(self, op: Op, other: Op, description: str) -> Explanation:
-        """Explain that ``op`` missed ``other``, and say whether the newer value came back.
+        """Explain that ``op`` missed ``other``, and say whether the newer value was still there.
 
         The symptom is a lost write even so.  ``violations.py`` changes it to a stale read if the
         misses of all keys show that.
         """
         seen_later = self.index.values_seen_since(op, missed=other)
         if self.index.value_after(other) in seen_later:
-            severity, ending = Severity.STALE_READ, "came back"
+            severity, ending = Severity.STALE_READ, "was still there"
         elif set(seen_later) == {self.index.value_seen(op)}:
             severity, ending = Severity.LOSS, "is missing from all later answers, too"
         else:

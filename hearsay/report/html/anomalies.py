@@ -8,6 +8,7 @@ from typing import Any, Final
 
 from hearsay.base.units import MS
 from hearsay.checker.verdicts.anomalies import caption_of, headline_of, title_of
+from hearsay.checker.verdicts.concurrent_writes import wrong_answer_of
 from hearsay.checker.verdicts.diagnosis import Diagnosis
 from hearsay.checker.verdicts.failure import (
     blamed_nodes,
@@ -25,6 +26,7 @@ from hearsay.checker.verdicts.proofs import (
 )
 from hearsay.checker.verdicts.verdict import Anomaly, Invalid, Verdict
 from hearsay.histories.history import History
+from hearsay.histories.op import Op
 from hearsay.histories.text.notation import describe_op, time_formatter_for
 from hearsay.report.data import ReportData, failing_keys, span_of, span_of_cause
 from hearsay.report.html.cycles import draw_cycle, names_in_cycle
@@ -51,6 +53,7 @@ class AnomalyView:
         diagnosis: Its likely cause; ``rule``, ``cause`` and ``hint`` are the texts to show.
         nodes: The nodes to blame.
         concurrent: A caption, and a line for each write that overlaps its wrong answer.
+        wrong_answer: The one operation whose answer reveals it, if there is one.
         drawing: A timeline of its operations; ``None`` if it is a cycle or has no operations.
         cycle: Its dependency cycle as an ``<svg>`` element, if it is one.
     """
@@ -65,6 +68,7 @@ class AnomalyView:
     hint: str
     nodes: tuple[str, ...]
     concurrent: tuple[str, Sequence[tuple[int, str]]]
+    wrong_answer: Op | None
     drawing: Drawing | None
     cycle: str | None
 
@@ -100,6 +104,7 @@ def anomaly_views(report: ReportData) -> tuple[AnomalyView, ...]:
             hint=hint_at(anomaly, diagnosis),
             nodes=blamed_nodes(anomaly, diagnosis),
             concurrent=_concurrent(anomaly, report.history),
+            wrong_answer=_wrong_answer(anomaly, report.history),
             drawing=None if anomaly.cycle else _drawing(anomaly, report),
             cycle=draw_cycle(anomaly, report.history),
         )
@@ -113,11 +118,18 @@ def _concurrent(anomaly: Anomaly, history: History) -> tuple[str, list[tuple[int
     return caption, [(op.index, describe_op(op, clock)) for op in writes]
 
 
+def _wrong_answer(anomaly: Anomaly, history: History) -> Op | None:
+    is_about_one_answer = isinstance(anomaly.proof, Operations)
+    return wrong_answer_of(anomaly, history) if is_about_one_answer else None
+
+
 def _drawing(anomaly: Anomaly, report: ReportData) -> Drawing | None:
     history = report.history
     elements = relevant_elements(anomaly, report.history)
+    answer = _wrong_answer(anomaly, history)
+    culprit = None if answer is None else answer.index
     return layout_ops(
-        history, anomaly.evidence, anomaly.culprit, is_timed=report.is_timed, elements=elements
+        history, anomaly.evidence, culprit, is_timed=report.is_timed, elements=elements
     )
 
 

@@ -17,6 +17,8 @@ from collections.abc import Collection, Iterator, Sequence
 from itertools import count, pairwise, repeat
 from typing import Final, NamedTuple
 
+from msgspec import UNSET
+
 from hearsay.base.printable import printable
 from hearsay.histories.calls.call import (
     STEPS_WITH_ANSWER,
@@ -114,6 +116,8 @@ class OpTexts:
         """Add the answer of ``op``; its short text shows a long list around ``elements``."""
         outcome = op.outcome
         extra = f"  {{{op.extra}}}" if op.extra else ""
+        if isinstance(outcome, Ok) and outcome.version is not UNSET:
+            extra = f" (version {outcome.version}){extra}"
         # The answer of a compare-and-set is "swapped" or "saw ...", and no list of values.
         has_values = isinstance(outcome, Ok) and not isinstance(op.call, CompareAndSet)
         values = outcome.values if has_values and isinstance(outcome, Ok) else ()

@@ -25,7 +25,7 @@ def outages_of(report: ReportData, windows: Sequence[TimeSpan]) -> list[Unavaila
 
 def _circumstances(report: ReportData, window: TimeSpan) -> Iterator[str]:
     faults = [
-        f"{number} {shorten(fault.kind)} {shorten(list_names(fault.nodes))}".rstrip()
+        f"fault {number}, {shorten(fault.kind)} {shorten(list_names(fault.nodes))}".rstrip()
         for number, fault in number_faults(report.history.faults)
         if fault.began <= window.ended and fault.ended >= window.began
     ]

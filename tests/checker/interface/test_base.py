@@ -131,7 +131,7 @@ def test_a_generator_may_also_return_a_list_of_anomalies() -> None:
 
     verdict = FunctionChecker("both", both).check(HISTORY, Budget())
     assert isinstance(verdict, Invalid)
-    assert len(verdict.anomalies) == 2
+    assert len(verdict.anomalies) + verdict.more == 2
 
 
 @pytest.mark.parametrize(

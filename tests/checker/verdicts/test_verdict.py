@@ -49,9 +49,10 @@ def test_anomaly_is_invalid_even_where_nothing_was_observed() -> None:
 
 
 def test_many_anomalies_of_a_kind_are_counted() -> None:
-    verdict = conclude([LOST] * (SHOWN_MAX + 5), Observations(used=1, what="reads"))
-    assert verdict == Invalid((LOST,) * SHOWN_MAX, f"{SHOWN_MAX + 5} lost", more=5)
-    both = Invalid((LOST,) * (2 * SHOWN_MAX), f"{SHOWN_MAX + 5} lost; {SHOWN_MAX + 5} lost", 10)
+    losses = tuple(replace(LOST, explanation=str(number)) for number in range(SHOWN_MAX + 5))
+    verdict = conclude(losses, Observations(used=1, what="reads"))
+    assert verdict == Invalid(losses[:SHOWN_MAX], f"{SHOWN_MAX + 5} lost", more=5)
+    both = Invalid(losses[:SHOWN_MAX] * 2, f"{SHOWN_MAX + 5} lost; {SHOWN_MAX + 5} lost", 10)
     assert combine([verdict, verdict]) == both
 
 
@@ -99,6 +100,12 @@ def test_combined_anomalies_are_in_the_order_in_which_they_became_visible() -> N
 def test_an_anomaly_without_a_beginning_begins_when_it_is_seen() -> None:
     sudden, gradual = replace(LOST, at=7), replace(LOST, at=7, since=6)
     assert combine([Invalid((sudden, gradual))]) == Invalid((gradual, sudden))
+
+
+def test_a_repeated_anomaly_is_counted_but_shown_once() -> None:
+    verdict = conclude([LOST] * 3, READS)
+    assert isinstance(verdict, Invalid)
+    assert (verdict.anomalies, verdict.more) == ((LOST,), 2)
 
 
 def test_operations_become_evidence_and_anything_else_is_refused() -> None:

@@ -283,9 +283,7 @@ class Shrinker:
     def _record_script(self) -> None:
         """Replace the workload of ``best`` by a script: a fixed list of the clients' calls."""
         if self.best.script is None and not any(map(self.adopt_if_fails, self._scripts())):
-            raise BadInput(
-                "the run cannot be shrunk: it no longer fails when its recorded calls are replayed"
-            )
+            raise BadInput("the run no longer fails when its recorded calls are replayed")
 
     def _record_final_reads(self) -> bool:
         """Make the final reads steps that can be dropped; return whether ``best`` changed."""

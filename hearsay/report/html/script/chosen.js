@@ -88,7 +88,8 @@ function rememberInterval(name, view, showDefault) {
     return [view.from, view.to].map((at) => Number((at / UNIT).toFixed(digits))).join("..");
   }, (text) => {
     const [from = null, to = null] = (text ?? "").split("..").map(numberIn);
-    if (from !== null && to !== null && Math.abs(to - from) < Number.MAX_SAFE_INTEGER) view.show(from * UNIT, to * UNIT);
+    if (from !== null && to !== null && Math.abs(to - from) < Number.MAX_SAFE_INTEGER)
+      view.show(Math.min(from, to) * UNIT, Math.max(from, to) * UNIT);
     else showDefault();
   }, { isGradual: true });
 }

@@ -123,7 +123,7 @@ function cluster(moment) {
   return part(`${nodes.length ? "Nodes at" : "At"} ${instant(moment)}`, [
     ...(nodes.length ? [table] : []), element("p", faults.length ? faultsAround(moment) : "", "dim"),
     ...unavailable.filter(([from, to]) => from <= moment && moment <= to)
-      .map(([from, to, circumstances]) => element("p", `No call was answered for ${duration(to - from)}: ${circumstances}.`, "dim")),
+      .map(([from, to, circumstances]) => element("p", `No call succeeded for ${duration(to - from)}: ${circumstances}.`, "dim")),
   ]);
 }
 

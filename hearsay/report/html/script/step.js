@@ -28,8 +28,9 @@ function messagesAt({ at, nodes }) {
 export function stepOf(anomaly) {
   const { at, nodes, culprit, evidence } = anomaly, handled = messagesAt(anomaly);
   const served = handled.map((i) => rowOf(messages.op[i])).filter((row) => row >= 0);
-  // An audit cites no operation, but the request that the node got wrong has one.
-  if (!evidence.length) return { handled, row: served[0] ?? -1 };
+  // An audit cites no operation, but the request that the node got wrong has one. A request that merely reached the node
+  // at that moment, and that another node answered, has nothing to do with the step.
+  if (!evidence.length) return { handled, row: served.find((one) => ["", ...nodes].includes(nodeOf(one))) ?? -1 };
 
   // The moment may be that of an answer, or of a node's mistake while operations were open. In a cycle, several
   // transactions are open at once, and the one that the blamed node served is meant.

@@ -168,7 +168,7 @@ CLAIMS: Final = (
     ),
     claim("nobody (?:ever wrote|had tried to write that value)", lambda f: not _sources(f)),
     claim(
-        "the newer value came back",
+        "the newer value was still there",
         lambda f: any(_seen(later_op) != _seen(_culprit(f)) for later_op in _later(f)),
     ),
     claim(

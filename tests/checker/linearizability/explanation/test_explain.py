@@ -51,7 +51,7 @@ def test_a_planted_stale_read_is_found_and_explained() -> None:
     assert anomaly.evidence == (1, 3, 5)
     assert anomaly.explanation == (
         "key k7: process 4 read 7 at 1.204 s, although process 2's write of 9 had finished at "
-        "1.150 s, before the read began, and nothing wrote 7 again; the newer value came back"
+        "1.150 s, before the read began, and nothing wrote 7 again; the newer value was still there"
     )
 
 

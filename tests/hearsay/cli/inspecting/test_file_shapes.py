@@ -47,7 +47,7 @@ def test_an_error_may_have_several_lines_but_nothing_else_may(check: Check) -> N
     )
     done = check(text.format("\tthe reply was\n\n{:a 1}\nalas"), "")
     assert done.returncode == VALID, done
-    assert "2 lines after the first line of an error" in done.stdout
+    assert "lines after the first line of an error (2)" in done.stdout
     assert check(text.format("\nalas"), "").returncode == REFUSED
     assert check(text.format("\talas\n2\t:okay\t:read\t5"), "").returncode == REFUSED
 

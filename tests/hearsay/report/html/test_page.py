@@ -22,10 +22,11 @@ from hearsay.checker.verdicts.verdict import Anomaly, Inconclusive, Invalid, Val
 from hearsay.histories.calls.call import Ok, Read
 from hearsay.histories.cluster.event import Note
 from hearsay.histories.history import History
-from hearsay.histories.op import FOREVER
+from hearsay.histories.op import FOREVER, replace_fields
 from hearsay.histories.text.notation_parser import parse_history
 from hearsay.report.data import ReportData
 from hearsay.report.html.anomalies import ANOMALIES_MAX, anomaly_views
+from hearsay.report.html.operations import operations_payload
 from hearsay.report.html.page import headline, render
 from hearsay.report.html.payload import run_span_ns
 from tests.checker.verdicts.verdicts import valid
@@ -134,7 +135,7 @@ def test_unavailability_is_listed_with_the_fault_it_fell_into() -> None:
     page = render(valid_report())
     section = page[page.index("<h2>Unavailability</h2>") :]
     assert "1.28 s" in section
-    assert "1 isolate-leader n0" in section
+    assert "fault 1, isolate-leader n0" in section
     assert "never waited longer than 500 ms" in render(unknown_report())
 
 
@@ -342,3 +343,10 @@ def test_warnings_follow_the_proof_or_else_the_verdict() -> None:
     assert red.index("</article>") < red.index(warning)
     green = render(replace(valid_report(), warnings=(warning,)))
     assert green.index(warning) < green.index("</header>")
+
+
+def test_the_version_that_came_with_an_answer_is_on_the_page() -> None:
+    write, read = parse_history("0: write x 1 [0, 1]\n0: read y -> nil [2, 3]").ops
+    ops = (replace_fields(write, outcome=Ok(version=19)), replace_fields(read, outcome=Ok(None)))
+    table = operations_payload(ops, evidence=frozenset(), routes={}, elements={}).columns
+    assert table["texts"] == ["write x 1", "read y", "ok (version 19)", "-> nil"]

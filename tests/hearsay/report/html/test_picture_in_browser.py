@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from dataclasses import replace
 from pathlib import Path
 
@@ -112,6 +113,19 @@ def test_an_outage_names_the_simulator_s_own_packet_loss_but_not_that_of_a_fault
         expect(rows.first).to_contain_text("the first leader was elected only at")
         cause = "partition" if faults else "the simulated network itself lost"
         rows.filter(has_text=cause).first.get_by_role("link").click()
-        expect(tab.page.locator("#picked")).to_contain_text("No call was answered for")
+        expect(tab.page.locator("#picked")).to_contain_text("No call succeeded for")
         assert cause in tab.text("#picked")
         assert ("packet loss" in "".join(rows.all_inner_texts())) == bool(loss)
+
+
+def test_the_wrong_answer_has_its_own_link_beside_the_picture_of_an_earlier_step(
+    browser: Browser, tmp_path: Path
+) -> None:
+    options = {"workload": "register", "nodes": 3, "faults": ("partition",), "bug": "stale-read"}
+    with opened(browser, simulated_report(tmp_path, sample_plan(1, options))) as tab:
+        expect(tab.page.locator("figcaption").first).to_contain_text("the step that the diagnosis")
+        link = tab.page.locator("a.wrong-answer").first
+        number, node = re.findall(r"op (\d+), from (n\d)", link.inner_text())[0]
+        link.click()
+        expect(tab.page.locator("#picked")).to_contain_text(f"#{number}")
+        assert re.search(rf"answered by\s+{node}", tab.text("#picked"))
