@@ -301,6 +301,7 @@ def _anomaly(invariant: Invariant, violation: _Violation) -> Anomaly:
         )
         details.append(f"found {count:,} times ({nodes}); this is the first")
 
+    # If one witness is to blame, the others only give context, and must not date the anomaly.
     shown = violation.witnesses if violation.blamed is None else (violation.blamed,)
     times = [witness.at for witness in shown if witness.at is not None]
     events = tuple((ref.node, ref.event) for ref in shown if isinstance(ref, TraceRef))

@@ -46,13 +46,14 @@ def with_concurrent_writes(verdict: Verdict, history: History) -> Verdict:
         if answer is None or not isinstance(anomaly.proof, Operations):
             return anomaly
 
-        # A write of unknown outcome overlaps all later calls.  One from before the proof is noise.
-        first = history.op(anomaly.evidence[0])
+        # A write of unknown outcome overlaps all later calls.  It is only noise if it began before
+        # the proof's previous operation, such as the write that a stale read has missed.
+        previous = max((at for at in anomaly.evidence if at < answer.index), default=0)
         writes = (
             op
             for op in writes_during(answer, history.ops)
             if op.index not in anomaly.evidence
-            and (isinstance(op.outcome, Ok) or op.invoked >= first.invoked)
+            and (isinstance(op.outcome, Ok) or op.index > previous)
         )
         nearest = nlargest(SHOWN_MAX, writes, key=lambda op: (isinstance(op.outcome, Ok), op.index))
         return with_proof_changed(anomaly, concurrent=indices_of(nearest))

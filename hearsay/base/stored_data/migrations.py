@@ -105,6 +105,8 @@ def _anomaly_and_diagnosis(old: _Fields) -> tuple[_Fields, _Fields]:
 def _proof(
     indices: list[int], parts: _Fields, span: _Fields | None, replaces_ns: int | None
 ) -> _Fields | None:
+    # Only an outage had a span, and only transactions a legend.  A broken invariant cited no
+    # operations.
     events = parts["node_events"] or []
     if span:
         return {"type": "outage", "onset": span, "indices": indices}

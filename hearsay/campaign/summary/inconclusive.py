@@ -312,6 +312,7 @@ def _missed_goals(tasks: Sequence[Task], results: CampaignResults) -> Iterator[I
         if count:
             continue
         headline = f"no run tested {goal}"
+        # A run that the budget cut short might have met the goal, so that advice comes first.
         if any(result.is_cut_short and goal in result.goals for result in results.by_task.values()):
             advice = "give the campaign more time"
         elif goal.startswith("version "):
