@@ -34,6 +34,7 @@ from tests.stored.samples import (
     unpack,
 )
 from tests.stored.stored_types import FILES, FORMATS, versions_in
+from tests.tiers import full_after
 
 WITH_RUNS = sample_names("simulated", "live", "shrunk", "deterministic", "campaign")
 
@@ -155,7 +156,7 @@ def test_the_plan_the_regression_file_and_the_export_of_a_simulated_run_open(
 
 @pytest.mark.deep
 @pytest.mark.live
-@pytest.mark.parametrize("name", sample_names("shrunk"))
+@pytest.mark.parametrize("name", full_after(1, sample_names("shrunk")))
 def test_the_schedules_of_a_shrunk_run_can_be_run(name: str, tmp_path: Path) -> None:
     project = unpack(name, tmp_path)
     (schedule,) = project.glob("runs/*/*/schedule.toml")

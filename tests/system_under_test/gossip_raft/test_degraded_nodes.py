@@ -182,6 +182,7 @@ def test_the_leader_stays_if_no_node_is_fast_enough_for_the_clients() -> None:
     assert scene.elections == 0
 
 
+@pytest.mark.full
 def test_a_leader_that_commits_only_writes_that_have_timed_out_resigns() -> None:
     # Each link carries about two entries a second, and the followers get them at different times.
     scene = Scene(ClusterOptions(nodes=3))

@@ -136,7 +136,7 @@ def test_a_run_leads_to_its_report_which_is_built_anew(tmp_path: Path) -> None:
     client = Client(create_app(tmp_path))
     (link,) = re.findall(r'class="what"><a href="([^"]+)"', client.get("/").text)
     report = client.get(link)
-    assert report.text == genuine
+    assert report.text.replace('<a href="/">All runs <small></small></a>', "") == genuine
     assert (run.report.read_text(), run.verdict.read_text()) == ("doctored", verdict)
     policy = report.headers["content-security-policy"]
     assert policy.startswith("sandbox allow-scripts")
