@@ -133,7 +133,8 @@ def quorum_loss_reason(
 ) -> str | None:
     """Return why wiping or removing ``node`` is unsafe, or ``None`` if it is safe.
 
-    It is safe if a majority of the voters would still be running with all their data.
+    It is safe if a majority of the voters would still be running with all their data, whichever
+    learners are promoted.
 
     Args:
         node: The node to wipe or remove.
@@ -141,9 +142,12 @@ def quorum_loss_reason(
         healthy: The nodes that are running and have lost no data.
         stays_member: True if the node loses its disk but stays a member; false if it is removed.
     """
+    spared = set(healthy) - {node}
     for membership in memberships:
-        voters = membership.voters
-        survivors = [voter for voter in voters if voter != node and voter in healthy]
+        # A learner may become a voter at any moment.  If n2 is the only voter, and the learner n0
+        # loses its disk just after it has caught up, n2 still promotes it.  Neither can then lead.
+        voters = [*membership.voters, *(one for one in membership.learners if one not in spared)]
+        survivors = [voter for voter in voters if voter in spared]
         new_voters = [voter for voter in voters if stays_member or voter != node]
         if 2 * len(survivors) <= len(new_voters):
             others = f"only {', '.join(survivors)}" if survivors else "none"

@@ -6,6 +6,7 @@ Membership changes under faults are tested in
 
 from __future__ import annotations
 
+import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 from msgspec import structs
@@ -15,6 +16,7 @@ from hearsay.base.units import Nanos
 from hearsay.system_under_test.gossip_raft.core.log.membership import (
     MembershipHistory,
     non_members,
+    quorum_loss_reason,
     with_learner,
     with_promoted,
     without_member,
@@ -64,6 +66,26 @@ def test_truncation_gives_what_the_shorter_log_says(
     changed = cut.truncate(LogIndex(keep))
     assert (cut.current, cut.current_index) == (short.current, short.current_index)
     assert changed == any(changes[keep:])
+
+
+@pytest.mark.parametrize(
+    ("voters", "learners", "healthy", "stays_member", "is_safe"),
+    [
+        pytest.param("b", "a", "ab", True, False, id="wiping the learner of one voter"),
+        pytest.param("b", "a", "ab", False, True, id="removing it"),
+        pytest.param("bc", "a", "abc", True, True, id="wiping the learner of two"),
+        pytest.param("abc", "d", "abc", True, False, id="wiping a voter beside a wiped learner"),
+        pytest.param("abc", "d", "abcd", True, True, id="beside a sound one"),
+        pytest.param("ab", "c", "ab", False, False, id="removing a voter beside a wiped learner"),
+        pytest.param("ab", "c", "abc", True, False, id="a sound learner may stay a learner"),
+    ],
+)
+def test_a_loss_must_be_safe_whichever_learners_are_promoted(
+    voters: str, learners: str, healthy: str, *, stays_member: bool, is_safe: bool
+) -> None:
+    membership = Membership(tuple(map(NodeId, voters)), tuple(map(NodeId, learners)))
+    reason = quorum_loss_reason(A, [membership], [*map(NodeId, healthy)], stays_member=stays_member)
+    assert (reason is None) == is_safe
 
 
 # --- the rules, one by one ---------------------------------------------------------
