@@ -17,6 +17,7 @@ from hearsay.histories.cluster.event import (
     FaultBegan,
     FaultEnded,
     Note,
+    without_calls,
 )
 from hearsay.histories.cluster.fault_effects import effects_of
 from hearsay.histories.cluster.resources import Resource
@@ -120,9 +121,10 @@ def _true_in_either[Key](first: Mapping[Key, bool], second: Mapping[Key, bool]) 
 
 
 def impact_of(events: Sequence[Event], history: History, roles: Roles) -> Impact:
-    """Return what the faults did in the run with this journal."""
-    failovers = _failover_kinds(events, history)
-    notes = [event for event in events if isinstance(event, Note)]
+    """Return what the faults did in the run with this journal, which must have its calls, too."""
+    cluster_events = without_calls(events)
+    failovers = _failover_kinds(cluster_events, history)
+    notes = [event for event in cluster_events if isinstance(event, Note)]
     served_during, served_between = _count_answers(history, notes)
 
     return Impact(
@@ -132,7 +134,7 @@ def impact_of(events: Sequence[Event], history: History, roles: Roles) -> Impact
         restarts=_count_restarts(history),
         served_during=served_during,
         served_between=served_between,
-        attempts=tuple(failover_attempts(events, roles)),
+        attempts=tuple(failover_attempts(cluster_events, roles)),
         failed_over=frozenset(failovers),
         longest_stall=longest_stall(events, history),
         used=next((note.used for note in notes if note.used), {}),

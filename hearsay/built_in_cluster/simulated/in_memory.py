@@ -9,7 +9,6 @@ from hearsay.built_in_cluster.simulated.guarantees import guarantees_of_run
 from hearsay.built_in_cluster.simulated.plan import SimulatedPlan
 from hearsay.built_in_cluster.simulated.run import SimulationResult, simulate
 from hearsay.checker.metrics.impact import Impact, impact_of
-from hearsay.histories.cluster.event import without_calls
 from hearsay.histories.cluster.roles import Roles
 from hearsay.worlds.world import (
     CreateRun,
@@ -44,7 +43,7 @@ class InMemory(PlanExecutor[SimulatedPlan]):
 def _impact_of(simulated: SimulationResult) -> Impact:
     roles = Roles.of(list(simulated.traces))
     return structs.replace(
-        impact_of(without_calls(simulated.events), simulated.history(), roles),
+        impact_of(simulated.events, simulated.history(), roles),
         # Only the driver of a live run watches the leader, so the journal has no failovers.
         attempts=(),
         failovers=count_failovers(simulated.traces),

@@ -15,12 +15,13 @@ from hearsay.analysis.stored_run import Analysis, analyze
 from hearsay.base.units import Nanos
 from hearsay.checker.interface.base import Budget
 from hearsay.checker.verdicts.verdict import Anomaly
+from hearsay.histories.calls.call import Indeterminate, Ok, Read, Write
 from hearsay.histories.cluster.event import Event, JournalHeader, Note
 from hearsay.histories.journal.journal import JournalWriter
 from hearsay.options.options import RunOptions
 from hearsay.store.run_warnings import WarningKind
 from hearsay.store.store import RunDirectory
-from tests.checker.journals import fault
+from tests.checker.journals import fault, journal
 from tests.checker.scenes import calls
 from tests.hearsay.store.test_store import record
 
@@ -36,8 +37,8 @@ def stored(
     header = JournalHeader(
         workload="register", live_nodes=options.nodes, is_paced=is_paced, stall_max_s=60
     )
-    with JournalWriter(run.journal, header) as journal:
-        journal.write(*events)
+    with JournalWriter(run.journal, header) as writer:
+        writer.write(*events)
     return run
 
 
@@ -108,6 +109,18 @@ def test_a_torn_journal_gets_a_warning(tmp_path: Path) -> None:
     assert warnings_of(run) == []
     run.journal.write_bytes(run.journal.read_bytes()[:-5])
     assert warnings_of(run) == [WarningKind.TORN_JOURNAL]
+
+
+def test_a_write_of_unknown_outcome_stalls_only_until_its_client_gives_up(tmp_path: Path) -> None:
+    """The write at 3 s times out at 4 s, and the next one is made at 9 s."""
+    events, _ = journal(
+        [],
+        lambda second: ("n1", 4, Indeterminate("timed out")) if second == 3 else ("n1", 0, Ok()),
+        lambda second: Read("k") if 3 < second < 9 else Write("k", 1),
+    )
+    impact = analysis_of(stored(tmp_path, events[1:])).impact
+    assert impact is not None
+    assert impact.longest_stall.length == "1.0 s without a successful write"
 
 
 def assertion(message: str, *, condition: bool, must_hit: bool = True) -> str:

@@ -111,7 +111,7 @@ def live_verdict(seed: int, store: Path, bug: str | None = None) -> Verdict:
             store=store,
         )
     assert result.impact is not None
-    assert "partition:hub" in str(result.impact.longest_stall)
+    assert result.impact.injected["partition:hub"] > result.impact.ineffective["partition:hub"]
     return result.verdicts[STALLS]
 
 
