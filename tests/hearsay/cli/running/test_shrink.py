@@ -45,6 +45,7 @@ def test_a_failure_that_needs_no_fault_loses_them_all(
     options = ("--schedule", "pause.toml", "--time", "1", "--rate", "25", "--seed", "1")
     failed = hearsay("run", "--system", "mine.py", *options, cwd=tmp_path)
     (named,) = re.findall("^shrink  hearsay (.*)", failed.stdout, re.MULTILINE)
+    original = RunStore(tmp_path / "runs").find("latest-failed")
 
     done = hearsay(*shlex.split(named), "--runs", "4", "--jobs", "2", cwd=tmp_path)
     assert done.returncode == 1, done
@@ -52,6 +53,9 @@ def test_a_failure_that_needs_no_fault_loses_them_all(
     assert "It fails in 2 of 2 runs." in done.stdout
 
     result = RunStore(tmp_path / "runs").find("latest-failed")
+    assert f'href="../{original.path.name}/report.html"' in result.report.read_text()
+    assert f'href="../{result.path.name}/report.html"' in original.report.read_text()
+
     test = re.sub(r"RUNS = \d+", "RUNS = 1", result.regression_test.read_text())
     (tmp_path / result.regression_test.name).write_text(test)
     assert "1 failed" in pytest_in(tmp_path)
