@@ -192,6 +192,7 @@ def _writes_and_answers(ops: Sequence[Op], model: ValueModel) -> tuple[list[Op],
         numbers = numbers_by_value[value]
         begun_count = bisect_right(numbers, op.completed, key=invoked_ns_of)
         latest_first = reversed(numbers[:begun_count])
+        # A compare-and-set from 1 to 1 both needs and writes 1, but cannot have seen its own write.
         shown = next((number for number in latest_first if writes[number] is not op), None)
         if shown is not None:
             answers.append((op, shown))

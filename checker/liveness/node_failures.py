@@ -81,6 +81,8 @@ def _find_data_losses(
     damaging = [fault for fault in faults if may_lose_data(fault.kind)]
     damaged = {node for fault in damaging for node in fault.nodes}
 
+    # Only the first such start is reported: a node that is killed before it has recovered starts as
+    # recovering again, from the same loss.
     for node in sorted(traces.keys() - damaged):
         boots = (event for event in traces[node] if isinstance(event, Booted))
         if boot := next((boot for boot in boots if boot.recovering), None):

@@ -345,6 +345,7 @@ def _first_miss_of_key(
         acknowledged = [write for write in acknowledged if (write.op.index, write.key) in among]
     acknowledged.sort(key=attrgetter("op.completed"))
 
+    # A key that is both appended to and overwritten may rightly lack an element.
     if all(write.is_element for write in writes):
         return _first_missing_element(acknowledged, accesses)
     if not any(write.is_element for write in writes):

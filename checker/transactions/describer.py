@@ -118,6 +118,7 @@ class TxnDescriber:
         if keys is None or len(steps) <= _STEPS_SHOWN:
             return "; ".join(step.text for step in steps)
 
+        # In a long transaction, the steps on other keys would hide those that make the anomaly.
         names = {self._columns.keys[key] for key in keys if key != NO_KEY}
         shown = [step.text for step in steps if step.key is None or step.key in names]
         if len(shown) < len(steps):

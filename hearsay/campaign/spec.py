@@ -164,6 +164,7 @@ def read_spec(path: Path, raw_options: Mapping[str, Any] | None = None) -> tuple
     if (first_error := next(_spec_errors(spec), None)) is not None:
         raise file.error_at(*first_error)
 
+    # A matrix is checked only as it will run: the command line may supply what it lacks.
     spec = _with_command_line(spec, raw_options)
     for number, matrix in enumerate(spec.matrix):
         _check_matrix_in_file(file, number, matrix, raw_options)
@@ -561,6 +562,7 @@ def _matrix_errors(matrix: Matrix) -> Iterator[tuple[str, str]]:
     if not 0 < matrix.share < math.inf:
         yield "share", f"{matrix.share:g} must be a number above 0"
 
+    # Any other matrix would ignore its pool, and test other faults than its file names.
     chooses_faults = _is_random(matrix) and not (matrix.faults or matrix.schedule)
     if matrix.fault_pool == ():
         yield "fault_pool", "is empty; name kinds of faults, or leave it out for all"

@@ -362,6 +362,7 @@ class _NodeMonitor:
                 f" {self._durable_incarnation}",
                 ref,
             )
+        # A node that crashes in the middle of its recovery rightly starts as recovering again.
         may_be_recovering = is_first or self._recovering or is_wiped(event)
         if event.recovering and not may_be_recovering:
             self._violations.report(

@@ -578,6 +578,7 @@ class _NodeMonitor:
 
     def _truncate(self, index: int, witness: Witness) -> None:
         dropped = self._log.get(index)
+        # A trace without restarts and step-downs cannot show that a node led when it truncated.
         if dropped and self._coverage.records_restarts and self._coverage.records_step_downs:
             self._violations.checked.add(Invariant.LEADER_APPEND_ONLY)
         if dropped and self._leadership is not None:

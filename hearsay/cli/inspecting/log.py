@@ -102,6 +102,7 @@ class LogSelection:
         if self.begin_s is not None and self.end_s is not None and self.begin_s > self.end_s:
             raise BadOption("--from", f"{self.begin_s:g} s is later than --until, {self.end_s:g} s")
 
+        # A misspelt value would select no line, as if nothing of that sort had happened.
         for source in self.sources:
             if source not in SOURCES:
                 raise BadOption("--only", not_one_of(source, SOURCES))

@@ -159,6 +159,7 @@ def _require_names(run_filter: RunFilter, index: RunIndex) -> None:
 
     A name counts as known if Hearsay defines it or a stored run uses it.
     """
+    # A misspelt name would match no run, and the empty list would read like "nothing failed".
     system = run_filter.system
     if system and not index.count(RunFilter(system=system)):
         require_known("--system", [system], (*SYSTEMS, *index.distinct("system")))

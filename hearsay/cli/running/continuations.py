@@ -89,6 +89,7 @@ def run_continuations(
 
     console.print(_summary(at_ns / 1e9, outcomes), style="bold")
     codes = [outcome.code for outcome in outcomes]
+    # The seeds that never ran might have failed, so an interrupted search is not valid.
     if len(outcomes) < len(seeds):
         console.print("The search was interrupted.", style="yellow")
         codes.append(ExitCode.INCONCLUSIVE)
