@@ -197,6 +197,7 @@ def _versioned_put(key: str, value: core.Scalar, version: int) -> core.Txn:
     therefore fails at its append.
 
     Clients must not name a future version: its guard key is unused, so the put would succeed.
+    The workload never does, and neither does a script (``Scripted``).
     """
     guard_key = f"{key}@{version}"
     return core.Txn(

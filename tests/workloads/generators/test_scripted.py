@@ -7,7 +7,7 @@ import pytest
 
 from hearsay.base.errors import BadInput
 from hearsay.base.units import Nanos
-from hearsay.histories.calls.call import Ok, Read, Write
+from hearsay.histories.calls.call import Failed, Indeterminate, Ok, Outcome, Put, Read, Write
 from hearsay.histories.calls.packed_calls import PackedCall
 from hearsay.histories.calls.values import freeze_call, value_key
 from hearsay.histories.cluster.event import Completed, Invoked, JournalHeader
@@ -47,6 +47,26 @@ def test_a_busy_worker_makes_its_call_as_soon_as_it_is_free_and_holds_up_nobody(
     step, rest = rest.update(completion).next(context(8, 1))
     assert step == Invoke(ProcessId(1), Read("a"))
     assert rest.next(context(9, 0, 1))[0] == Pending(FOREVER)
+
+
+@pytest.mark.parametrize(
+    ("earlier", "outcome", "is_made"),
+    [
+        (Put("a", 7, 0), Ok(True), True),
+        (Put("a", 7, 0), Ok(False), True),
+        (Put("a", 7, 0), Failed("no leader"), False),
+        (Put("a", 7, 0), Indeterminate("timed out"), False),
+        (Put("b", 7, 0), Ok(True), False),
+    ],
+)
+def test_a_put_waits_until_an_answer_has_shown_its_version(
+    earlier: Put, outcome: Outcome, *, is_made: bool
+) -> None:
+    put = ScriptedCall(at_ns=Nanos(5), worker=0, call=Put("a", 8, 1))
+    step, rest = Scripted.of((put, at(6, 0, "c"))).next(context(6, 0))
+    assert step == Invoke(ProcessId(0), Read("c"))
+    step, _ = rest.update(Completion(Nanos(8), ProcessId(1), earlier, outcome)).next(context(8, 0))
+    assert step == (Invoke(ProcessId(0), Put("a", 8, 1)) if is_made else Pending(FOREVER))
 
 
 def test_calls_of_one_instant_keep_their_order_until_that_is_over() -> None:

@@ -407,3 +407,11 @@ def test_the_harm_comes_before_the_invariants_and_the_audit_last() -> None:
         "raft",
         "audits",
     ]
+
+
+@pytest.mark.deep
+def test_correct_nodes_pass_a_script_of_versioned_puts_that_lacks_some() -> None:
+    plan = with_final_reads(RunOptions(seed=1, workload="versioned-kv", time_s=4.0, rate_hz=20.0))
+    calls = [step for step in calls_of(plan) if getattr(step.call, "version", None) != 1]
+    assert any(getattr(step.call, "version", 0) > 1 for step in calls)
+    assert not isinstance(simulate(with_calls(plan, calls)).verdict(Budget()), Invalid)
