@@ -15,9 +15,14 @@ from hearsay.histories.op import Op
 from hearsay.histories.text.formatting import natural_key
 
 _VARYING: Final = re.compile(
-    r"0x[0-9a-fA-F]+|\b[0-9a-fA-F]{8,}(?:-[0-9a-fA-F]+)*\b|\d+(?:[.:,]\d+)*"
+    r"(?P<code>(?:^\W?|(?:http|status|code|errno|error|sqlstate)\W{0,4})\d{1,5}(?![.:,]?\w))"
+    r"|0x[0-9a-f]+|\b[0-9a-f]{8,}(?:-[0-9a-f]+)*\b|\d+(?:[.:,]\d+)*",
+    re.IGNORECASE,
 )
-"""Matches addresses, identifiers and numbers, which vary between errors with the same cause."""
+"""Matches addresses, identifiers and numbers, which vary between errors with the same cause.
+
+The group ``code`` matches those that tell causes apart, as in "HTTP 429" and "HTTP 503".
+"""
 
 
 @dataclass(frozen=True, slots=True)
@@ -73,7 +78,7 @@ def errors_of(ops: Iterable[Op]) -> tuple[ClientError, ...]:
 
 
 def _group_of(reason: Reason) -> tuple[str, str]:
-    return reason.outcome, _VARYING.sub("…", reason.text)
+    return reason.outcome, _VARYING.sub(lambda found: found["code"] or "…", reason.text)
 
 
 def _reason(outcome: Failed | Indeterminate, count: int) -> Reason:

@@ -80,7 +80,7 @@ def relevant_elements(anomaly: Anomaly, history: History) -> tuple[str, ...]:
 def describe_error(error: ClientError) -> str:
     """Return a line such as "2,534 failed at n0 and n1: the gate is shut"."""
     where = f" at {list_names(error.nodes)}" if error.nodes else ""
-    ending = "failed" if error.outcome == "failed" else "ended without an answer"
+    ending = "failed" if error.outcome == "failed" else "ended with an unknown outcome"
     reason = f": {printable(error.text)}" if error.text else ""
     return f"{format_count(error.count, 'call')} {ending}{where}{reason}"
 

@@ -84,6 +84,12 @@ def store_verdict(store: RunStore, run: RunDirectory, analysis: Analysis) -> Sto
     return StoreResult(analysis=analysis, report_error=report_error, save_error=save_error)
 
 
+def without_storing(analysis: Analysis) -> StoreResult:
+    """Return what ``store_verdict`` would, with the same diagnoses, but write nothing."""
+    is_invalid = isinstance(analysis.verdict, Invalid)
+    return StoreResult(analysis=_inspect(analysis)[0] if is_invalid else analysis)
+
+
 def render_run(run: RunDirectory, analysis: Analysis) -> str:
     """Return the report that ``hearsay serve`` shows; raise ``ReportError`` if that fails."""
     analysis, messages, routes = _inspect(analysis)

@@ -24,7 +24,7 @@ from hearsay.options.workload_file import workload_of
 from hearsay.report.result import Result
 from hearsay.report.text import reason_lines
 from hearsay.report.wording import describe_planted_bugs
-from hearsay.report.writing import StoreResult, store_verdict
+from hearsay.report.writing import store_verdict, without_storing
 from hearsay.store.incomplete import Incomplete
 from hearsay.store.project import resolve_for_looking
 from hearsay.store.run_warnings import RunWarning, WarningKind
@@ -146,7 +146,7 @@ def analyze_run(
     """
     analysis = analyze(run, budget, objects=objects)
     save = save and (save_valid or not isinstance(analysis.verdict, Valid))
-    stored = store_verdict(store, run, analysis) if save else StoreResult(analysis=analysis)
+    stored = store_verdict(store, run, analysis) if save else without_storing(analysis)
     return RunResult(
         verdicts=stored.analysis.verdicts,
         history=restore_calls(analysis.history, analysis.workload),

@@ -2,12 +2,14 @@
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from dataclasses import replace
+from heapq import nsmallest
 from typing import Final
 
 from hearsay.analysis.diagnosis.diagnosis import add_diagnoses
 from hearsay.analysis.inspector import call_inspector
-from hearsay.analysis.node_logs import NodeLogs
+from hearsay.analysis.node_logs import LogLine, NodeLogs
 from hearsay.analysis.stored_run import Analysis
 from hearsay.base.units import SECOND
 from hearsay.checker.verdicts.diagnosis import Diagnosis
@@ -46,10 +48,21 @@ def _logged_during(stall: Anomaly, analysis: Analysis) -> tuple[str, ...]:
     run = RunDirectory(analysis.inspector.directory)
     observations = read_observations(run.observations)
     logs = NodeLogs(run.logs(), observations, analysis.record.clock_origin_ns)
-    lines = logs.lines((stall.since or 0) - _MARGIN_NS, (stall.at or 0) + _MARGIN_NS)
+    began_ns, ended_ns = stall.since or 0, stall.at or 0
+    lines = logs.lines(began_ns - _MARGIN_NS, ended_ns + _MARGIN_NS)
 
     # The node that a fault has cut off logs the most, but it is not one of those that should have
     # served.  Others are quoted only if these are silent, as a router may be.
     lines = [line for line in lines if line.who in stall.nodes] or lines
-    del lines[_STALL_LINES:-_STALL_LINES]
-    return tuple(f"{format_seconds(line.at)} {line.who}: {line.text}" for line in lines)
+    quoted = lines_at_both_ends(lines, began_ns, ended_ns)
+    return tuple(f"{format_seconds(line.at)} {line.who}: {line.text}" for line in quoted)
+
+
+def lines_at_both_ends(lines: Sequence[LogLine], began_ns: int, ended_ns: int) -> list[LogLine]:
+    """Return those of ``lines`` that are nearest to the beginning of a stall, and to its end."""
+    # Not the first and the last: a server that logs every request has only successes there.
+    positions = range(len(lines))
+    first = nsmallest(_STALL_LINES, positions, key=lambda at: abs(lines[at].at - began_ns))
+    rest = (at for at in reversed(positions) if at not in first)
+    last = nsmallest(_STALL_LINES, rest, key=lambda at: abs(lines[at].at - ended_ns))
+    return [lines[at] for at in sorted((*first, *last))]

@@ -120,7 +120,6 @@ def recheck_run(
     from hearsay.cli.output.terminal import Terminal
     from hearsay.worlds.run_result import RunResult
 
-    # ``report`` also stores the verdict, and only then does it get the diagnoses for --verbose.
     stores_verdict = options["report"] or verbose or not as_json
     options = {**options, "report": stores_verdict}
     with show_progress() as progress:
