@@ -24,6 +24,7 @@ from hearsay.store.store import RunDirectory
 
 WAITS_SHOWN_MAX: Final = 3
 """The progress line names this many overdue runs."""
+_LIMIT_SHOWN_MAX_S: Final = 24 * 3600
 
 
 class _Wait(NamedTuple):
@@ -35,8 +36,10 @@ class _Wait(NamedTuple):
     seconds_max: float
 
     def __str__(self) -> str:
-        limit = f"for at most {self.seconds_max:.0f} s"
-        return f"The run with seed {self.seed} is overdue: {self.activity}, {limit}"
+        # ``hearsay simulate`` lets a run take a week, which says nothing about this wait.
+        has_limit = self.seconds_max <= _LIMIT_SHOWN_MAX_S
+        limit = f", for at most {self.seconds_max:.0f} s" if has_limit else ""
+        return f"The run with seed {self.seed} is overdue: {self.activity}{limit}"
 
 
 class CampaignProgress:

@@ -148,3 +148,15 @@ def test_without_a_terminal_a_wait_is_printed_soon_and_so_is_its_extension(
         f"{wait} 77 s.",
         f"0:01:00 running: no results. {wait} 70 s",
     ]
+
+
+def test_a_limit_of_days_is_not_shown(
+    monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
+) -> None:
+    coordinator = with_one_run(monkeypatch, 600, None, live=False)
+    coordinator.spec.budget = CampaignBudget(seconds=600, task_seconds=7 * 24 * 3600)
+    screen = CampaignProgress(CampaignConsole(), Path())
+    screen.attach(coordinator, None)
+    for coordinator.elapsed_s in (30, 40):
+        screen.on_tick()
+    assert "is overdue: waiting for the simulator.\n" in capsys.readouterr().out
