@@ -25,6 +25,7 @@ from hearsay.histories.calls.call import (
     Remove,
     Transfer,
     Value,
+    Write,
     item_steps,
     key_of,
     written_value,
@@ -131,6 +132,8 @@ def _values_found(
             return [_without_pieces(text, map(value_from_key, written))]
         case Read(), (value, int()) if Put in write_types:  # The answer is a value and its version.
             return [value]
+        case Read(), tuple() if Write in write_types and Append not in write_types:
+            return []  # No option lets a register begin with a list.
         case Read() | CompareAndSet() | Dequeue(), _:
             # A list that was written as a whole is one value; otherwise look at its elements.
             return [answer] if value_key(answer) in written else elements_of(answer)

@@ -68,7 +68,7 @@ def writes_during(answer: Op, ops: Iterable[Op]) -> list[Op]:
     for op in ops:
         if precedes(answer, op):
             break  # The operations are in the order of their calls.
-        if op.completed >= answer.invoked and op is not answer:
+        if not precedes(op, answer) and op is not answer:
             overlapping.append(op)
     return [
         op

@@ -43,6 +43,8 @@ class Anomaly:
     Put the function into ``Workload.checkers``.  It gets every ``Op``, in the order in which the
     calls began, also those that failed or whose outcome is unknown.  It needs only ``kind``,
     ``explanation`` and ``ops``.  The first ten anomalies of each kind are shown, the rest counted.
+    Optionally, ``culprit`` is the one of ``ops`` whose answer is wrong, and ``given`` says what
+    else the proof needs, such as "the answers before them".
 
     An anomaly says what was observed.  Its likely cause is a ``Diagnosis``, which
     ``Result.diagnosis_of`` returns.
@@ -93,7 +95,7 @@ class Anomaly:
         *,
         ops: Iterable[Op] = (),
         evidence: Iterable[int] = (),
-        culprit: int | None = None,
+        culprit: Op | int | None = None,
         given: str = "",
         elements: Iterable[str] = (),
         symptom: str = "",
@@ -115,7 +117,8 @@ class Anomaly:
             proof = structs.replace(proof, indices=cited or proof.indices)
             cited = proof.indices
         elif proof is None and cited:
-            proof = Operations(cited, culprit, given, elements=tuple(elements))
+            index = culprit.index if isinstance(culprit, Op) else culprit
+            proof = Operations(cited, index, given, elements=tuple(elements))
 
         # Lists become tuples, because a diagnosis is looked up by its anomaly.
         values = {

@@ -29,7 +29,7 @@ from hearsay.checker.linearizability.explanation.explain import (
 )
 from hearsay.checker.linearizability.explanation.shrink import NOT_MINIMAL
 from hearsay.checker.verdicts.proofs import Operations, indices_of
-from hearsay.checker.verdicts.verdict import Anomaly
+from hearsay.checker.verdicts.verdict import Anomaly, with_proof_changed
 from hearsay.histories.calls.call import Indeterminate, Ok
 from hearsay.histories.history import History
 from hearsay.histories.op import FOREVER, Op, answer_of, replace_fields
@@ -59,22 +59,47 @@ def explain_by_states(
 ) -> Anomaly:
     """Build the ``Anomaly`` of an object whose search got stuck at the op ``stuck_at``."""
     first_impossible = search_exactly(part.ops, model, budget)
-    where = f" on {describe_key(key)}" if key else ""
     if not isinstance(first_impossible, SearchCounterexample) or not first_impossible.dead_ends:
-        return _anomaly_without_states(part, stuck_at, where)
+        return _anomaly_without_states(key, part, stuck_at)
 
     culprit = first_impossible.op
     nearest_first = _with_nearest_state_first(first_impossible)
     conflicting, is_minimal = _conflicting_ops(part, culprit, model, budget)
+    if conflicting and (wrong := _wrong_by_itself(part, culprit, conflicting, model, budget)):
+        return _anomaly_of_answer(key, wrong.op, _describe_expected(wrong), [wrong.op])
+
     order = [part.op(index) for index in nearest_first.dead_ends[0].order]
     cause = _op_that_made_impossible(order, culprit, model)
-    evidence = {op.index: op for op in (cause, *conflicting, culprit) if op is not None}
+    evidence = [op for op in (cause, *conflicting, culprit) if op is not None]
 
-    clock = time_formatter_for(evidence.values())
-    label = f"key {describe_key(key)}: " if key else ""
-    minimality_note = () if is_minimal else (NOT_MINIMAL,)
     given = f"given {' and '.join(map(_describe_briefly, conflicting))}, " if conflicting else ""
-    reason = given + _describe_expected(nearest_first)
+    anomaly = _anomaly_of_answer(key, culprit, given + _describe_expected(nearest_first), evidence)
+    minimality_note = () if is_minimal else (NOT_MINIMAL,)
+    lines = first_impossible_lines(part, nearest_first, time_formatter_for(evidence))
+    ordered = with_proof_changed(anomaly, order=order_of(nearest_first))
+    return replace(ordered, details=(*minimality_note, *lines))
+
+
+def _wrong_by_itself(
+    part: History, culprit: Op, conflicting: Sequence[Op], model: Model[Any], budget: Budget
+) -> SearchCounterexample | None:
+    """Return a proof that one of ``conflicting`` is impossible, whatever ``culprit`` answered.
+
+    Suppose that an exchange stores 6 and returns garbage, and that a read sees the 6 before the
+    exchange is answered.  No valid order has that exchange, so the read is the first answer that
+    none explains.  But the read is right.
+    """
+    ops = _with_unknown_answers(part.ops, {culprit.index})
+    found = search_exactly(ops, model, budget.with_states_max(_STATES_MAX))
+    if isinstance(found, SearchCounterexample) and found.dead_ends and found.op in conflicting:
+        return _with_nearest_state_first(found)
+    return None
+
+
+def _anomaly_of_answer(key: str, culprit: Op, reason: str, evidence: Sequence[Op]) -> Anomaly:
+    clock = time_formatter_for(evidence)
+    where = f" on {describe_key(key)}" if key else ""
+    label = f"key {describe_key(key)}: " if key else ""
     return Anomaly(
         kind=KIND,
         symptom=symptoms.impossible_symptom(culprit),
@@ -84,18 +109,15 @@ def explain_by_states(
             f"{label}{_describe_briefly(culprit)} between"
             f" {clock(culprit.invoked)} and {clock(culprit.completed)} is impossible: {reason}"
         ),
-        details=(*minimality_note, *first_impossible_lines(part, nearest_first, clock)),
-        proof=Operations(
-            tuple(sorted(evidence)),
-            culprit=culprit.index,
-            given="the answers before them",
-            order=order_of(nearest_first),
-        ),
+        ops=evidence,
+        culprit=culprit.index,
+        given="the answers before them",
     )
 
 
-def _anomaly_without_states(part: History, stuck_at: Op, where: str) -> Anomaly:
+def _anomaly_without_states(key: str, part: History, stuck_at: Op) -> Anomaly:
     """Only say where a search got stuck, because the possible states are unknown."""
+    where = f" on {describe_key(key)}" if key else ""
     return Anomaly(
         kind=KIND,
         symptom=symptoms.impossible_symptom(stuck_at),

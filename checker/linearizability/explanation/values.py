@@ -9,9 +9,10 @@ from __future__ import annotations
 
 from collections.abc import Callable, Hashable, Iterator, Sequence
 from dataclasses import dataclass
+from heapq import nlargest
 from typing import Final
 
-from hearsay.base.contrast import contrast
+from hearsay.base.contrast import WHOLE_CHARS_MAX, contrast, first_difference
 from hearsay.base.units import Nanos
 from hearsay.checker import symptoms
 from hearsay.checker.interface.model import ValueModel
@@ -35,6 +36,8 @@ from hearsay.histories.text.formatting import format_times
 from hearsay.histories.text.notation import TimeFormatter, time_formatter_for
 
 _SOURCES_SHOWN: Final = 4
+_COMPARED_MAX: Final = 20
+"""A value from nowhere is compared with this many writes; a guess."""
 
 
 def explain_value(
@@ -52,6 +55,7 @@ def explain_value(
     swaps = [op for op in evidence if index.is_swap(op)]
     explainer = _ValueExplainer(evidence, swaps, index, OpDescriber(clock), clock)
     explainers: tuple[Callable[[Op], Explanation | None], ...] = (
+        explainer.explain_garbled,
         explainer.explain_unwritten,
         explainer.explain_failed_write,
         explainer.explain_future_read,
@@ -136,6 +140,30 @@ class _ValueExplainer:
             f"{self.describer.brief_action(op)}, which nobody ever wrote",
         )
 
+    def explain_garbled(self, op: Op) -> Explanation | None:
+        """Show where a long value that nobody wrote departs from the write that is most like it."""
+        seen = describe_seen(op)
+        if len(seen) <= WHOLE_CHARS_MAX or not self.explain_unwritten(op):
+            return None
+
+        def common_ends(write: Op) -> int:
+            written = describe_written(write.call)
+            return first_difference(seen, written) + first_difference(seen[::-1], written[::-1])
+
+        writes = self.index.latest_writes(before=op)
+        nearest = max(writes, key=common_ends, default=None)
+        if nearest is None or 2 * common_ends(nearest) < len(seen):
+            return None
+        garbled, written = contrast(seen, describe_written(nearest.call))
+        found = "read" if isinstance(op.call, Read) else "found"
+        return Explanation(
+            symptoms.FROM_NOWHERE,
+            f"{op.who} {found} {garbled} at {self.clock(op.completed)}, but nobody had tried to"
+            f" write that value; the most similar is {written}, which {nearest.who} wrote",
+            "Value from nowhere",
+            f"{op.who} {found} {garbled}, although {written} had been written",
+        )
+
     def explain_failed_write(self, op: Op) -> Explanation | None:
         failed = self.index.failed_writers_of_seen(op)
         if self.index.saw_initial_value(op) or self.index.writers_of_seen(op) or not failed:
@@ -151,13 +179,15 @@ class _ValueExplainer:
         first = min(sources, key=lambda source: source.invoked)
         if first.invoked <= op.completed:
             return None
+        has_failed = bool(self.index.failed_writers_of_seen(op))
+        aside = ", except in a write that was reported as failed" if has_failed else ""
         return Explanation(
             symptoms.FROM_THE_FUTURE,
-            f"{self.describer.timed_action(op)}, before anyone wrote that value:"
+            f"{self.describer.timed_action(op)}, before anyone wrote that value{aside}:"
             f" {self.describer.noun_phrase(first)} "
             f"began only at {self.clock(first.invoked)}",
             "Read from the future",
-            f"{self.describer.brief_action(op)} before anyone wrote it",
+            f"{self.describer.brief_action(op)} before anyone wrote it{aside}",
         )
 
     def explain_overwritten(self, op: Op) -> Explanation | None:
@@ -210,11 +240,15 @@ class _ValueExplainer:
         The symptom is a lost write even so.  ``violations.py`` changes it to a stale read if the
         misses of all keys show that.
         """
-        seen_later = self.index.values_seen_since(op, missed=other)
-        if self.index.value_after(other) in seen_later:
-            severity, ending = Severity.STALE_READ, "was still there"
-        elif set(seen_later) == {self.index.value_seen(op)}:
+        answers = self.index.answers_since(op, missed=other)
+        # An answer that overlaps ``op`` may have seen the newer value just before it was lost.
+        later = [answer for answer in answers if precedes(op, answer)] or answers
+        if {*map(self.index.value_seen, later)} == {self.index.value_seen(op)}:
             severity, ending = Severity.LOSS, "is missing from all later answers, too"
+        elif self.index.is_seen_again(op, missed=other):
+            severity, ending = Severity.STALE_READ, "was still there"
+        elif self.index.is_seen_again(op, missed=self.index.last_missed(op, since=other)):
+            severity, ending = Severity.STALE_READ, "had been replaced by one that was still there"
         else:
             severity, ending = None, "was never seen again, so it may be lost"
         found = "read" if isinstance(op.call, Read) else "found"
@@ -342,6 +376,12 @@ class _ValueIndex:
         """Return the other ops that may have written the value that ``op`` saw."""
         return [writer for writer in self._writers.get(self.value_seen(op), []) if writer is not op]
 
+    def latest_writes(self, before: Op) -> list[Op]:
+        """Return the last few writes that ``before`` may have seen, the latest first."""
+        writes = (write for writers in self._writers.values() for write in writers)
+        begun = (write for write in writes if write is not before and not precedes(before, write))
+        return nlargest(_COMPARED_MAX, begun, key=lambda write: write.index)
+
     def count_origins(self, op: Op, writers: Sequence[Op]) -> int:
         """Count ``writers``, and also the initial state if ``op`` saw the initial value."""
         return len(writers) + 1 if self.saw_initial_value(op) else len(writers)
@@ -368,8 +408,17 @@ class _ValueIndex:
         installed = self._model.installs(op.call, op.outcome)
         return self.value_seen(op) if installed is None else installed
 
-    def values_seen_since(self, op: Op, missed: Op) -> list[Hashable]:
-        """Return the values that other calls saw from the stale answer ``op`` on.
+    def last_missed(self, op: Op, since: Op) -> Op:
+        """Return the last call that ``op`` has missed; it has at least missed ``since``."""
+        between = (other for other in reversed(self._ops) if since.index < other.index < op.index)
+        return next((other for other in between if self.shows_overwritten(op, other)), since)
+
+    def is_seen_again(self, op: Op, missed: Op) -> bool:
+        """Return whether the value that ``op`` has ``missed`` is seen from then on."""
+        return self.value_after(missed) in map(self.value_seen, self.answers_since(op, missed))
+
+    def answers_since(self, op: Op, missed: Op) -> list[Op]:
+        """Return the other calls that saw a value from the stale answer ``op`` on.
 
         If ``op`` has ``missed`` a write of 7, stop when somebody begins to write 7 again.
         """
@@ -377,13 +426,12 @@ class _ValueIndex:
         rewrites = (writer for writer in writers if writer.index > missed.index)
         rewritten_ns = min((rewrite.invoked for rewrite in rewrites), default=FOREVER)
 
-        values = []
-        for other in self._ops:
-            if other is op or precedes(other, op) or other.completed >= rewritten_ns:
-                continue
-            if (seen := self.value_seen(other)) is not None:
-                values.append(seen)
-        return values
+        return [
+            other
+            for other in self._ops
+            if not (other is op or precedes(other, op) or other.completed >= rewritten_ns)
+            and self.value_seen(other) is not None
+        ]
 
     def shows_overwritten(self, op: Op, other: Op) -> bool:
         """Return whether ``other`` shows another value between ``op`` and the write that it saw."""

@@ -39,12 +39,16 @@ def explain_old_version(ops: Sequence[Op], read: Op) -> Proof | None:
     # read of it, unless the outcome of that put is unknown.
     missed = max(newer, key=lambda op: (_version(newer[op]), isinstance(op.call, Put)))
     later = (_VALUES.needs(op.call, answer_of(op)) for op in ops if precedes(read, op))
-    came_back = not set(newer.values()).isdisjoint(later)
+    came_back = max(set(newer.values()).intersection(later), key=_version, default=None)
     return Proof(_explanation(read, seen, missed, newer[missed], came_back), (missed, read))
 
 
 def _explanation(
-    read: Op, seen: VersionedState, missed: Op, newer: VersionedState, came_back: bool
+    read: Op,
+    seen: VersionedState,
+    missed: Op,
+    newer: VersionedState,
+    came_back: VersionedState | None,
 ) -> Explanation:
     """Word the miss.  As with any register, ``violations.py`` decides if it is a stale read."""
     describer = OpDescriber(time_formatter_for((missed, read)))
@@ -52,7 +56,12 @@ def _explanation(
     old = f"{old_text} (version {_version(seen)})" if _version(seen) else "nil"
     new = f"{new_text} (version {_version(newer)})"
     verb = "written" if isinstance(missed.call, Put) else "read"
-    ending = "a later read shows that value" if came_back else "no later read shows that value"
+    if came_back is None:
+        ending = "no later read shows that value"
+    elif came_back == newer:
+        ending = "a later read shows that value"
+    else:
+        ending = f"a later read shows version {_version(came_back)}, which this one had missed, too"
     return Explanation(
         symptoms.LOST_WRITE,
         f"{read.who} read {old} at {describer.clock(read.completed)}, although {missed.who} had"

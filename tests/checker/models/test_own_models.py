@@ -46,6 +46,7 @@ from hearsay.histories.history import History
 from hearsay.histories.op import FOREVER, Op, answer_of, precedes, replace_fields
 from hearsay.histories.text.notation_parser import parse_history
 from tests.checker.linearizability.oracle import is_linearizable
+from tests.ops import op_of
 from tests.tiers import deep_after
 
 
@@ -545,3 +546,34 @@ def test_the_compiled_search_also_names_the_answer_that_the_model_allows() -> No
     calls[-1]["result"] = 5
     (anomaly,) = hearsay.check(calls, model=Jobs()).anomalies
     assert anomaly.why == "the model would answer 0, but the answer was 5"
+
+
+@dataclass(frozen=True)
+class Exchange(Call):
+    value: int
+
+
+class Slot(Model[int]):
+    initial = 0
+
+    def apply(self, held: int, call: Call) -> tuple[int, object]:
+        return (call.value, held) if isinstance(call, Exchange) else (held, held)
+
+
+@pytest.mark.parametrize(("returned", "seen", "culprit"), [(1001, 6, 0), (0, 7, 1)])
+def test_a_right_answer_is_not_blamed_for_a_wrong_one_that_comes_later(
+    returned: int, seen: int, culprit: int
+) -> None:
+    history = History.of(
+        (
+            op_of(0, 0, Exchange(6), Ok(returned), (1, 4)),
+            op_of(1, 1, Count(), Ok(seen), (2, 3)),
+        )
+    )
+    assert hearsay.check(history, model=Slot()).anomalies[0].culprit == culprit
+
+
+def test_the_culprit_of_an_anomaly_may_be_an_operation_or_its_index() -> None:
+    ops = parse_history("0: write x 1 [0, 1]\n0: read x -> 2 [2, 3]").ops
+    blamed = [Anomaly("odd", "odd", ops=ops, culprit=given).culprit for given in (ops[1], 1)]
+    assert blamed == [1, 1]

@@ -2,11 +2,15 @@
 
 from __future__ import annotations
 
+from typing import Any
+
 import pytest
 
 from hearsay.checker.unknown_initial_state.unwritten_values import unwritten_values
-from hearsay.histories.calls.call import Value
+from hearsay.histories.calls.call import Ok, Read, Value, Write
+from hearsay.histories.history import History
 from hearsay.histories.text.notation_parser import parse_history
+from tests.ops import op_of
 
 
 def unwritten(text: str, *, in_real_time: bool = True) -> list[Value]:
@@ -53,3 +57,9 @@ def test_in_real_time_a_write_must_begin_before_its_value_is_seen(
 ) -> None:
     text = f"0: read x -> 1 [0, 1]\n1: write x 1 [{began}, 3]"
     assert unwritten(text, in_real_time=in_real_time) == values
+
+
+def test_a_list_in_a_register_hints_at_nothing_because_none_can_be_its_initial_value() -> None:
+    whole: Any = (1, 2)
+    ops = (op_of(0, 0, Write("x", whole), Ok(), (0, 1)), op_of(1, 0, Read("x"), Ok((1, 3)), (2, 3)))
+    assert not list(unwritten_values(History.of(ops), ops, in_real_time=True))

@@ -51,3 +51,10 @@ def test_the_write_is_printed_below_the_proof_but_is_no_evidence() -> None:
         "  This write was under way during op 1:",
         "    op 2: process 2: write x 2: ok  [24.000 s, 29.000 s]",
     ]
+
+
+def test_the_calls_of_one_client_do_not_overlap_even_if_they_touch() -> None:
+    lines = ("0: write x 3 [3 s, 5 s]", "0: read x -> 9 [5 s, 6 s]", "0: write x 4 [6 s, 7 s]")
+    proof = hearsay.check(parse_history("\n".join(lines)), model="register").anomalies[0].proof
+    assert isinstance(proof, Operations)
+    assert proof.concurrent == ()
