@@ -28,7 +28,7 @@ ON_LINKS = [
 
 
 @pytest.mark.deep
-@pytest.mark.parametrize("kind", full_after(4, ON_LINKS))
+@pytest.mark.parametrize("kind", full_after(1, ON_LINKS))
 def test_link_fault_takes_effect_and_the_correct_cluster_is_valid(kind: str) -> None:
     nodes = max(3, NODES_MIN[kind])
     options = RunOptions(seed=3, faults=(kind,), nodes=nodes, time_s=16.0, rate_hz=10.0)

@@ -118,7 +118,7 @@ CASES = {
 
 
 @pytest.mark.parametrize("has_bug", [True, False])
-@pytest.mark.parametrize("case", full_after(3, CASES))
+@pytest.mark.parametrize("case", full_after(1, CASES))
 def test_a_campaign_fails_just_if_the_store_has_the_bug(
     tmp_path: Path, case: str, *, has_bug: bool
 ) -> None:

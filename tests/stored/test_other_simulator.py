@@ -23,6 +23,7 @@ from hearsay.store.store import RunDirectory
 from hearsay.system_under_test.gossip_raft.simulation.cluster import ClusterOptions
 from tests.commands import hearsay_here
 from tests.hearsay.stored import store_run
+from tests.tiers import full_after
 
 pytestmark = pytest.mark.deep
 
@@ -51,13 +52,16 @@ def test_the_messages_of_an_unchanged_simulator_are_made_again(run: RunDirectory
 
 @pytest.mark.parametrize(
     "change",
-    [
-        lambda record: record["world"]["node"].update(lost_setting=1),
-        lambda record: record["world"]["node"].update(shape="ring"),
-        lambda record: record["world"].update(network="another"),
-        lambda record: record["options"].update(bug="lost-bug"),
-        lambda record: record["options"].update(seed=2),
-    ],
+    full_after(
+        2,
+        [
+            lambda record: record["world"]["node"].update(lost_setting=1),
+            lambda record: record["world"]["node"].update(shape="ring"),
+            lambda record: record["world"].update(network="another"),
+            lambda record: record["options"].update(bug="lost-bug"),
+            lambda record: record["options"].update(seed=2),
+        ],
+    ),
     ids=["setting", "value", "network", "planted bug", "other run"],
 )
 def test_a_run_that_the_simulator_cannot_make_is_shown_without_its_messages(

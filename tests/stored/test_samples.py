@@ -186,7 +186,7 @@ def test_campaigns_are_served_with_their_failures(name: str, tmp_path: Path) -> 
 
 @pytest.mark.deep
 @pytest.mark.live
-@pytest.mark.parametrize("name", sample_names("campaign"))
+@pytest.mark.parametrize("name", full_after(2, sample_names("campaign")))
 def test_a_campaign_tries_the_kept_failures_and_keeps_them(name: str, tmp_path: Path) -> None:
     project = unpack(name, tmp_path)
     file = project / "runs/campaigns/nightly.failures.json"

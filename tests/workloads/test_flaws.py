@@ -140,21 +140,24 @@ def test_a_flaw_that_is_called_impossible_does_no_harm(workload: str, flaw: str)
 @pytest.mark.deep
 @pytest.mark.parametrize(
     ("workload", "flaw", "options"),
-    [
-        ("register", "last write", {"workload_options": {"reads-percent": 5}}),
-        ("register", "deleted", {"workload_options": {"deletes-percent": 20}}),
-        ("multi-register", "torn", {}),
-        ("append", "torn", {"consistency_model": "serializable"}),
-        ("mini", "last write", {"consistency_model": "read-committed"}),
-        ("long-fork", "seen", {}),
-        ("set", "seen", {"workload_options": {"consistency": "eventual"}}),
-        ("total-queue", "last write", {}),
-        ("lock", "everything", {}),
-        ("log", "stale replica", {}),
-        ("kafka", "empty replica", {}),
-        ("watch", "torn", {}),
-        ("bank", "stale replica", {}),
-    ],
+    full_after(
+        3,
+        [
+            ("register", "last write", {"workload_options": {"reads-percent": 5}}),
+            ("register", "deleted", {"workload_options": {"deletes-percent": 20}}),
+            ("multi-register", "torn", {}),
+            ("append", "torn", {"consistency_model": "serializable"}),
+            ("mini", "last write", {"consistency_model": "read-committed"}),
+            ("long-fork", "seen", {}),
+            ("set", "seen", {"workload_options": {"consistency": "eventual"}}),
+            ("total-queue", "last write", {}),
+            ("lock", "everything", {}),
+            ("log", "stale replica", {}),
+            ("kafka", "empty replica", {}),
+            ("watch", "torn", {}),
+            ("bank", "stale replica", {}),
+        ],
+    ),
 )
 def test_each_kind_of_evidence_is_collected(
     workload: str, flaw: str, options: dict[str, Any]

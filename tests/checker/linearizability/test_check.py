@@ -35,6 +35,7 @@ from tests.checker.linearizability.oracle import is_linearization
 from tests.checker.oracles.random_histories import Shape, correct_history
 from tests.checker.verdicts.verdicts import holds
 from tests.ops import op_of
+from tests.tiers import full_after
 
 VALID = {
     "reads see what is there": """
@@ -333,7 +334,7 @@ def test_indices_of_a_part_of_a_run_are_those_of_the_run() -> None:
 
 
 @pytest.mark.deep
-@pytest.mark.parametrize("value", ["made up", "stale", "from the future"])
+@pytest.mark.parametrize("value", full_after(1, ["made up", "stale", "from the future"]))
 def test_a_bad_answer_is_found_among_thousands_and_many_crashed_writes(value: str) -> None:
     # Crashed writes repeat five values so often that no search gets as far as the bad answer.
     shape = Shape(ops=4000, processes=5, values=5, unknown=0.02, failed=0.0)

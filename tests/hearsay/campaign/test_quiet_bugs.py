@@ -7,6 +7,7 @@ from pathlib import Path
 import pytest
 
 from tests.commands import hearsay
+from tests.tiers import full_after
 
 pytestmark = [pytest.mark.deep, pytest.mark.live]
 
@@ -81,12 +82,20 @@ seeds = "1"
 
 @pytest.mark.parametrize(
     ("flaw", "faults", "code", "message"),
-    [
-        ("absent", "membership:transfer", 0, "election safety, terms never go back; not checked"),
-        ("no-transfer", "membership:transfer", 3, "no fault took effect"),
-        ("two-leaders", "none", 1, "both leader of term 2"),
-        ("write-cycle", "none", 1, "G0"),
-    ],
+    full_after(
+        3,
+        [
+            (
+                "absent",
+                "membership:transfer",
+                0,
+                "election safety, terms never go back; not checked",
+            ),
+            ("no-transfer", "membership:transfer", 3, "no fault took effect"),
+            ("two-leaders", "none", 1, "both leader of term 2"),
+            ("write-cycle", "none", 1, "G0"),
+        ],
+    ),
 )
 def test_the_exit_code_shows_the_bug(
     tmp_path: Path, flaw: str, faults: str, code: int, message: str

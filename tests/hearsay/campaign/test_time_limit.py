@@ -40,9 +40,16 @@ def test_a_correct_system_passes_a_run_that_is_cut_short_and_so_does_its_replay(
     [
         pytest.param(PAUSE.format(3, 0.2), 0, id="over"),
         pytest.param(PAUSE.format(100, 0.2), 3, id="not begun"),
-        pytest.param(PAUSE.format(8, 100), 3, id="healed early"),
-        pytest.param(PAUSE.format(2, 0.2) + WAITING.format(1), 0, id="given up"),
-        pytest.param(PAUSE.format(2, 0.2) + WAITING.format(99) + PAUSE.format(3, 0.2), 3, id="due"),
+        pytest.param(PAUSE.format(8, 100), 3, id="healed early", marks=pytest.mark.full),
+        pytest.param(
+            PAUSE.format(2, 0.2) + WAITING.format(1), 0, id="given up", marks=pytest.mark.full
+        ),
+        pytest.param(
+            PAUSE.format(2, 0.2) + WAITING.format(99) + PAUSE.format(3, 0.2),
+            3,
+            id="due",
+            marks=pytest.mark.full,
+        ),
     ],
 )
 def test_a_schedule_must_get_through_all_its_faults(tmp_path: Path, faults: str, code: int) -> None:

@@ -40,6 +40,7 @@ from hearsay.system_under_test.gossip_raft.simulation.cluster import (
 from hearsay.system_under_test.gossip_raft.simulation.disk import DiskOptions
 from hearsay.system_under_test.gossip_raft.simulation.network import NetworkOptions
 from tests.system_under_test.gossip_raft.watched import done
+from tests.tiers import full_after
 
 pytestmark = pytest.mark.deep
 
@@ -123,7 +124,7 @@ class Scene:
         return max(status.term for status in self.cluster.statuses().values())
 
 
-@pytest.mark.parametrize("delay_ms", [50, 200, 450, 700, 950])
+@pytest.mark.parametrize("delay_ms", full_after(2, [50, 200, 450, 700, 950]))
 @pytest.mark.parametrize("slow_part", ["links", "disk"])
 def test_a_slow_leader_is_replaced_however_slow_it_is(slow_part: str, delay_ms: int) -> None:
     scene = Scene(ClusterOptions(nodes=3))
@@ -139,12 +140,15 @@ def test_a_slow_leader_is_replaced_however_slow_it_is(slow_part: str, delay_ms: 
 
 @pytest.mark.parametrize(
     "condition",
-    [
-        Slow(Nanos(50 * MS), Nanos(50 * MS)),
-        Slow(Nanos(100 * MS), Nanos(100 * MS), Distribution.EXPONENTIAL),
-        Slow(Nanos(450 * MS)),
-        Lossy(loss=0.2),
-    ],
+    full_after(
+        1,
+        [
+            Slow(Nanos(50 * MS), Nanos(50 * MS)),
+            Slow(Nanos(100 * MS), Nanos(100 * MS), Distribution.EXPONENTIAL),
+            Slow(Nanos(450 * MS)),
+            Lossy(loss=0.2),
+        ],
+    ),
     ids=repr,
 )
 def test_the_leader_stays_if_all_links_are_equally_bad(condition: Condition) -> None:
@@ -246,6 +250,7 @@ def test_a_leader_whose_heartbeats_are_lost_resigns_even_if_the_others_are_slow(
     assert done(scene.cluster.leader()) in scene.followers
 
 
+@pytest.mark.full
 @pytest.mark.parametrize(
     ("method", "elections_max"), [("PullEntriesRPC", 0), ("RequestVoteRPC", 6)]
 )
@@ -262,6 +267,7 @@ def test_leaders_do_not_keep_resigning_for_a_fast_node_that_cannot_win(
     assert scene.elections <= elections_max
 
 
+@pytest.mark.full
 def test_leaders_do_not_keep_resigning_for_a_fast_node_that_cannot_commit() -> None:
     scene = Scene(ClusterOptions(nodes=5))
     *others, fast = (scene.leader, *scene.followers)
@@ -346,13 +352,16 @@ def test_a_follower_catches_up_over_narrow_links_without_an_election() -> None:
 
 @pytest.mark.parametrize(
     ("condition", "bad_links", "seconds"),
-    [
-        (Throttled(100_000), "from the leader", 8),
-        (Slow(Nanos(300 * MS)), "from the leader", 8),
-        (lost("PullSnapshotRPC"), "to the leader", 8),
-        (Throttled(100_000), "all", 90),  # Each entry fits only into the third call for it.
-        (Lossy(loss=0.1), "all", 60),
-    ],
+    full_after(
+        2,
+        [
+            (Throttled(100_000), "from the leader", 8),
+            (Slow(Nanos(300 * MS)), "from the leader", 8),
+            (lost("PullSnapshotRPC"), "to the leader", 8),
+            (Throttled(100_000), "all", 90),  # Each entry fits only into the third call for it.
+            (Lossy(loss=0.1), "all", 60),
+        ],
+    ),
     ids=repr,
 )
 def test_a_snapshot_comes_from_a_good_source_and_gets_through_if_there_is_none(

@@ -25,6 +25,7 @@ from tests.checker.raft.scripts import found, kinds
 from tests.checker.verdicts.verdicts import valid
 from tests.golden_files import GoldenFiles
 from tests.system_under_test.gossip_raft.campaign import COMPACTING, Campaign
+from tests.tiers import full_after
 
 WORDS: Final = {
     "boot": ("booted", "term", "vote", "last_index", "last_term", "snapshot_index"),
@@ -458,7 +459,7 @@ def project(
 
 
 @pytest.mark.deep
-@pytest.mark.parametrize("seed", range(4))
+@pytest.mark.parametrize("seed", full_after(1, range(4)))
 def test_no_projection_of_a_correct_run_is_invalid(seed: int) -> None:
     faults = ("partition", "crash", "membership", "kill:terminate")
     traces = Campaign(nodes=3, faults=faults, node=COMPACTING if seed % 2 else {}).run(seed).traces

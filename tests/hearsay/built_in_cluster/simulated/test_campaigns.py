@@ -118,7 +118,7 @@ def test_a_cluster_survives_changes_of_its_members_under_crashes_and_partitions(
     assert len(events_of(runs, SnapshotInstalled)) > len(runs)
 
 
-@pytest.mark.deep
+@pytest.mark.full
 def test_reads_by_lease_are_never_stale_while_clocks_drift_within_bounds(depth: int) -> None:
     runs = LEASING.survived(4 * depth)
     assert sum(

@@ -37,7 +37,7 @@ from tests.hearsay.driver.short_run import (
     short_run,
     writes_and_reads,
 )
-from tests.tiers import covering_sample
+from tests.tiers import covering_sample, full_after
 
 LEADER = 2
 HALFWAY, DEADLINE = MAIN_ENDS + RECOVERY_MAX // 2, MAIN_ENDS + RECOVERY_MAX
@@ -93,7 +93,7 @@ def led_store(
 
 
 @pytest.mark.deep
-@pytest.mark.parametrize(("clients", "concurrency"), list(product(CLIENTS, [2, 3, 10])))
+@pytest.mark.parametrize(("clients", "concurrency"), full_after(3, product(CLIENTS, [2, 3, 10])))
 def test_followers_may_refuse_every_call_for_one_of_many_keys(
     clients: str, concurrency: int
 ) -> None:

@@ -211,7 +211,7 @@ def test_the_next_fault_waits_for_the_recovery() -> None:
     assert 3 * SECOND < run.times(Inject)[1] - run.times(Inject)[0] < 3.5 * SECOND
 
 
-@pytest.mark.deep
+@pytest.mark.full
 @settings(max_examples=25, deadline=None)
 @given(st.integers(), st.integers(1, 3), st.booleans(), st.integers(1, 5_000))
 def test_the_times_that_were_used_make_the_same_faults_again(

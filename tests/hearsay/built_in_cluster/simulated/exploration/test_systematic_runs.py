@@ -19,6 +19,7 @@ from hearsay.system_under_test.gossip_raft.core.replication.puller import Puller
 from hearsay.system_under_test.gossip_raft.core.rules import Rules
 from hearsay.system_under_test.gossip_raft.core.state_machine import StateMachine
 from hearsay.workloads.catalogue import WORKLOADS
+from tests.tiers import full_after
 from tests.zoo.patch import Patch, applied
 
 MISTAKES = {
@@ -50,14 +51,17 @@ def test_an_explorer_finds_a_mistake_that_needs_its_states(explorer: str) -> Non
 @pytest.mark.usefixtures("zoo")
 @pytest.mark.parametrize(
     ("bug", "first_seed"),
-    [
-        ("slow-leader-stays", 0),
-        ("keeps-stuck-source", 2),
-        ("full-leader-stays", 3),
-        ("pre-vote-drops-chunks", 4),
-        ("keeps-large-log", 4),
-        pytest.param("ignores-late-entries", 6, marks=pytest.mark.full),
-    ],
+    full_after(
+        1,
+        [
+            ("slow-leader-stays", 0),
+            ("keeps-stuck-source", 2),
+            ("full-leader-stays", 3),
+            ("pre-vote-drops-chunks", 4),
+            ("keeps-large-log", 4),
+            ("ignores-late-entries", 6),
+        ],
+    ),
 )
 def test_a_scenario_with_sick_nodes_shows_its_bug(bug: str, first_seed: int) -> None:
     def fails(seed: int, planted: str | None) -> bool:
