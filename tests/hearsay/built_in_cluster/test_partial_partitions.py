@@ -116,7 +116,8 @@ def live_verdict(seed: int, store: Path, bug: str | None = None) -> Verdict:
 
 
 @pytest.mark.live
-@pytest.mark.parametrize("seed", [*deep_after(0, [0]), *soak_after(0, range(1, 20))])
+@pytest.mark.soak  # Five nodes need about two cores, and the other tiers run two tests on each.
+@pytest.mark.parametrize("seed", range(20))
 def test_a_live_cluster_serves(seed: int, tmp_path: Path) -> None:
     assert isinstance(live_verdict(seed, tmp_path), Valid)
 
