@@ -78,7 +78,7 @@ def pytest_addoption(parser: pytest.Parser) -> None:
 def pytest_ignore_collect(collection_path: Path, config: pytest.Config) -> bool | None:
     """Do not even import the browser's tests unasked: Playwright may not be installed."""
     is_deselected = "browser" not in config.option.markexpr
-    return (is_deselected and collection_path.name == "test_in_browser.py") or None
+    return (is_deselected and collection_path.name.endswith("_in_browser.py")) or None
 
 
 @pytest.hookimpl(tryfirst=True)
