@@ -118,6 +118,8 @@ def non_members(nodes: Iterable[NodeId], statuses: Collection[Status]) -> tuple[
     highest_term = max((status.term for status in statuses), default=None)
     for status in statuses:
         is_leader = status.role == "leader" and status.term == highest_term
+        # A new leader may lack a change that its predecessor began.  Only once it has committed an
+        # entry of its own term can no other leader bring that change back.
         has_committed_all = status.last == status.commit and status.commit.term == status.term
         if is_leader and has_committed_all:
             return tuple(node for node in expected if node not in status.membership.members)
